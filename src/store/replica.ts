@@ -554,6 +554,7 @@ export class Replica {
     this.caches?.note(cell, isLive);
     this.keyOrder.noteChange(cell);
     this.changedKeys.report(cell);
+    if (!isLive) this.expiryIndex.noteVanished(cell);
     if (isLive) this.onKeyCreated?.(cell);
     else this.onKeyVanished?.(cell);
   }

@@ -1,5 +1,5 @@
 /** What survives a deletion keeps the expiry of its key. property-tests/histories has the cases of documents. */
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { Lab, pair } from '../sync/lab.js';
 
 const MINUTE = 60_000;
@@ -80,32 +80,74 @@ it('three nodes clear kept expiries as fast as they delete', () => {
   expect(nodes[0]!.store.replica.expiryIndex.kept.size).toBeLessThan(5000);
 });
 
-it.each([
-  [1000, undefined],
-  [7000, expect.toSatisfy((ttl) => ttl < MINUTE)],
-])('a duplicate that survives a deletion ends, with a third node that is %d ms late', (lateMs, ttl) => {
-  const lab = new Lab();
-  const [a, b, c] = [lab.start('a'), lab.start('b'), lab.start('c')];
-  for (const [x, y] of [
-    [a, b],
-    [a, c],
-    [b, c],
-  ])
-    lab.link(x, y);
-  lab.run(300, 50);
-  const hold = (x, y, isHeld) => [lab.hold(x, y, isHeld), lab.hold(y, x, isHeld)];
-  for (const [x, y] of [
-    [a, b],
-    [a, c],
-    [b, c],
-  ])
-    hold(x, y, true);
-  for (const { store } of [a, b]) store.transaction((tx) => tx.map('call').set('state', 'held'), { id: 'held' });
-  a.store.expire('call', MINUTE);
-  a.store.delete('call');
-  hold(a, b, false);
-  lab.run(lateMs, 50);
-  for (const other of [a, b]) hold(other, c, false);
-  lab.run(3000, 50);
-  expect([a, b].map(({ store }) => store.ttl('call'))).toEqual([ttl, ttl]);
+describe('a duplicate that survives a deletion', () => {
+  /** `a` has deleted its twin and restored the expiry. The repair at `b` has waited for `c`, which is returning. */
+  function survivor(ttl = MINUTE) {
+    const lab = new Lab();
+    const nodes = ['a', 'b', 'c'].map((name) => lab.start(name));
+    const [a, b, c] = nodes;
+    const hold = (x, y, isHeld) => [lab.hold(x, y, isHeld), lab.hold(y, x, isHeld)];
+    const holdAll = (isHeld) => nodes.forEach((node, i) => hold(node, nodes[(i + 1) % 3], isHeld));
+    nodes.forEach((node, i) => lab.link(node, nodes[(i + 1) % 3]!));
+    lab.run(300, 50);
+    for (const node of [a, b]) lab.cut(node, c);
+    for (const { store } of [a, b]) store.transaction((tx) => tx.map('call').set('state', 'held'), { id: 'held' });
+    a.store.expire('call', MINUTE);
+    a.store.expire('call', ttl);
+    a.store.delete('call');
+    lab.run(7000, 50);
+    for (const node of [a, b]) lab.link(node, c);
+    /** Runs until `b` has removed the duplicate, and keeps that from the others. */
+    const repair = () => {
+      for (let left = 1000; left > 0 && b.store.type('call') !== undefined; left--) {
+        lab.run(5, 5);
+        // In the lab's own step, the removal would be sent at once.
+        b.store.runBackgroundWork(lab.now + 5);
+      }
+      holdAll(true);
+      expect(nodes.map(({ store }) => store.type('call'))).toEqual(['map', undefined, 'map']);
+    };
+    const ttls = () => {
+      holdAll(false);
+      lab.run(5000, 50);
+      expect(nodes.map(({ store }) => store.replica.expiryIndex.kept.size)).toEqual([0, 0, 0]);
+      return [...new Set(nodes.map(({ store }) => store.ttl('call')))];
+    };
+    return { lab, nodes, a, b, c, hold, repair, ttls };
+  }
+
+  it('has the expiry while its repair waits', () => {
+    const { a, b } = survivor();
+    expect([a, b].map(({ store }) => store.ttl('call'))).toEqual([MINUTE - 7000, MINUTE - 7000]);
+  });
+
+  it.each([MINUTE, Infinity])('goes without a trace however late its repair is, with a ttl of %d', (ttl) => {
+    const { nodes, ttls } = survivor(ttl);
+    expect(ttls()).toEqual([undefined]);
+    ttls();
+    expect(nodes.flatMap(({ store }) => store.replica.cells.cellsOfKey('call'))).toEqual([]);
+  });
+
+  it('stays if somebody renews it', () => {
+    const { b, ttls } = survivor();
+    b.store.expire('call', 2 * MINUTE);
+    expect(ttls()).toEqual([2 * MINUTE - 5000]);
+  });
+
+  it('passes no expiry on to a key that is created after its repair', () => {
+    const { b, repair, ttls } = survivor();
+    repair();
+    b.store.map('call').set('state', 'new');
+    expect(ttls()).toEqual([Infinity]);
+  });
+
+  it('leaves the expiry to a write that its repair has not seen', () => {
+    const { lab, a, b, c, hold, repair, ttls } = survivor();
+    repair();
+    c.store.map('call').increment('holds');
+    hold(a, b, false);
+    lab.run(1000, 50);
+    expect(ttls()).toEqual([expect.toSatisfy((ttl) => ttl < MINUTE)]);
+    expect(['state', 'holds'].map((field) => a.store.map('call').get(field))).toEqual([undefined, 1]);
+  });
 });

@@ -11,8 +11,9 @@
  * special time INCOMPLETE, and the key does not expire. INCOMPLETE is later than every real time, and earlier than
  * "never".
  *
- * A deletion can *keep* the time for concurrent writes (store/expiry/kept-expiries.ts). It is then stored as a negative
- * number, which ends no key, and which loses to any other time.
+ * A deletion can *keep* the time for concurrent writes, and *restore* it once one has survived
+ * (store/expiry/kept-expiries.ts). A kept time ends no key, and loses to any other. A restored one counts like a time that
+ * a user has set. Both are stored as negative numbers: twice the time, and 1 more if it is restored.
  *
  * The state is a linked list in `slots` that begins at `head`. Each *actor* (writer) has one slot, with its time or
  * REMOVED. A write also takes its `dot` (sequence number), and returns the new head. `overwrite` removes the times of
@@ -22,10 +23,14 @@
  * Cost: a cell of about 80 bytes per key that expires.
  */
 import { INCOMPLETE, NEVER } from '../../base/expiry-time.js';
+import { hasFlag, withFlag, withoutFlag } from '../../base/flagged-number.js';
 import type { Crdt } from '../crdt.js';
 import { anyLive, NUMBERS, overwrite, REMOVED, replaceOwn } from '../merge/observed-remove.js';
 import { STATE_WITH_NUMBERS } from '../merge/observed-remove-codec.js';
 import { CELL, NO_SLOT, type Slots } from '../memory/slots.js';
+
+/** Stands for NEVER, and for any later time, beside a flag. */
+const FLAGGED_NEVER = withoutFlag(NEVER);
 
 /** Sets the time, in milliseconds since 1970, or NEVER. */
 export function expireAt(slots: Slots, head: number, actor: number, dot: number, time: number): number {
@@ -36,7 +41,25 @@ export function expireAt(slots: Slots, head: number, actor: number, dot: number,
 
 /** Replaces all times by a kept one. */
 export function keep(slots: Slots, head: number, actor: number, dot: number, time: number): number {
-  return overwrite(slots, head, actor, dot, -time, NUMBERS);
+  return overwrite(slots, head, actor, dot, -withFlag(Math.min(time, FLAGGED_NEVER), false), NUMBERS);
+}
+
+/** Replaces all times by a restored one. */
+export function restore(slots: Slots, head: number, actor: number, dot: number, time: number): number {
+  return overwrite(slots, head, actor, dot, -withFlag(Math.min(time, FLAGGED_NEVER), true), NUMBERS);
+}
+
+/** Whether the time in a slot comes from a deleted key: it is kept or restored. */
+function isOfDeleted(slots: Slots, slot: number): boolean {
+  return slots.value(slot) < 0;
+}
+
+export function isKept(slots: Slots, slot: number): boolean {
+  return isOfDeleted(slots, slot) && !hasFlag(-slots.value(slot));
+}
+
+function isRestored(slots: Slots, slot: number): boolean {
+  return isOfDeleted(slots, slot) && hasFlag(-slots.value(slot));
 }
 
 /** Removes the kept times, and leaves the others. */
@@ -48,17 +71,35 @@ export function dropKept(slots: Slots, head: number, actor: number, dot: number)
 
 /** A slot with a kept time, the same at all replicas; or NO_SLOT. */
 export function keptSlot(slots: Slots, head: number): number {
-  let kept = NO_SLOT;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
-    const isKept = slots.actor(slot) !== CELL && slots.value(slot) < 0;
-    if (isKept && (kept === NO_SLOT || isLater(slots, slot, kept))) kept = slot;
-  }
-  return kept;
+  return latestSlotThat(isKept, slots, head);
 }
 
-/** The time in a slot, whether it is kept or not. */
+/** A slot with a restored time, the same at all replicas; or NO_SLOT. */
+export function restoredSlot(slots: Slots, head: number): number {
+  return latestSlotThat(isRestored, slots, head);
+}
+
+/** Whether the state has a kept or a restored time. */
+export function hasTimeOfDeleted(slots: Slots, head: number): boolean {
+  return latestSlotThat(isOfDeleted, slots, head) !== NO_SLOT;
+}
+
+function latestSlotThat(matches: (slots: Slots, slot: number) => boolean, slots: Slots, head: number): number {
+  let latest = NO_SLOT;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
+    // A CELL slot holds data of the whole cell, and belongs to no actor.
+    const isMatch = slots.actor(slot) !== CELL && matches(slots, slot);
+    if (isMatch && (latest === NO_SLOT || isLater(slots, slot, latest))) latest = slot;
+  }
+  return latest;
+}
+
+/** The time in a slot, also if it is kept or restored. */
 export function timeIn(slots: Slots, slot: number): number {
-  return Math.abs(slots.value(slot));
+  const value = slots.value(slot);
+  if (value >= 0) return value;
+  const time = withoutFlag(-value);
+  return time === FLAGGED_NEVER ? NEVER : time;
 }
 
 /** Marks the key as being imported. The mark stays until `expireAt` or `clear` replaces it. */
@@ -71,7 +112,7 @@ export function isIncomplete(slots: Slots, head: number): boolean {
   return slot !== NO_SLOT && slots.value(slot) === INCOMPLETE;
 }
 
-/** Whether the time is NEVER, as after `persist`. A key that never had an expiry has no time at all. */
+/** Whether a user has set the time NEVER, as with `persist`. A key that never had an expiry has no time at all. */
 export function isPermanent(slots: Slots, head: number): boolean {
   const slot = latestSlot(slots, head);
   return slot !== NO_SLOT && slots.value(slot) === NEVER;
@@ -89,19 +130,18 @@ export function isSet(slots: Slots, head: number): boolean {
 
 /** The slot with the latest time, or NO_SLOT. */
 export function latestSlot(slots: Slots, head: number): number {
-  let latest = NO_SLOT;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
-    // A CELL slot holds data of the whole cell, and belongs to no actor.
-    const hasTime = slots.actor(slot) !== CELL && slots.value(slot) !== REMOVED;
-    if (hasTime && (latest === NO_SLOT || isLater(slots, slot, latest))) latest = slot;
-  }
-  return latest;
+  return latestSlotThat(hasTime, slots, head);
+}
+
+function hasTime(slots: Slots, slot: number): boolean {
+  return slots.value(slot) !== REMOVED;
 }
 
 /** At equal times the name of the actor decides, so that all replicas choose the same slot. */
 function isLater(slots: Slots, a: number, b: number): boolean {
-  const [x, y] = [slots.value(a), slots.value(b)];
-  if (x !== y) return x < 0 && y < 0 ? x < y : x > y;
+  if (isKept(slots, a) !== isKept(slots, b)) return isKept(slots, b);
+  const [x, y] = [timeIn(slots, a), timeIn(slots, b)];
+  if (x !== y) return x > y;
   return slots.actors.compare(slots.actor(a), slots.actor(b)) > 0;
 }
 
@@ -118,7 +158,7 @@ export const expiry: Crdt = {
   expiry: {
     time(slots, head) {
       const slot = latestSlot(slots, head);
-      return slot === NO_SLOT || slots.value(slot) === INCOMPLETE || slots.value(slot) < 0 ? NEVER : slots.value(slot);
+      return slot === NO_SLOT || slots.value(slot) === INCOMPLETE || isKept(slots, slot) ? NEVER : timeIn(slots, slot);
     },
     slot: latestSlot,
   },

@@ -34,7 +34,7 @@
  */
 import type { Crdt } from '../../crdt/crdt.js';
 import { NEVER } from '../../base/expiry-time.js';
-import { expiry, isPermanent, keptSlot } from '../../crdt/scalars/expiry.js';
+import { expiry, hasTimeOfDeleted, isPermanent, restoredSlot } from '../../crdt/scalars/expiry.js';
 import { map } from '../../crdt/containers/map.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { EXPIRED, EXPIRES, NO_CELL, NO_PARENT, WATCHED, CONTESTED, LIVE } from '../cells/cells.js';
@@ -64,7 +64,7 @@ export interface UnadoptedTime {
 }
 
 export class ExpiryIndex {
-  /** The expiry cells that a deletion has kept (kept-expiries.ts). */
+  /** The expiry cells with a kept time, or with a restored one whose key may be gone (kept-expiries.ts). */
   readonly kept: Set<number> = new Set();
   /** The steady clock. Its `offset` is the new time minus the old time while a jump is not adopted, and otherwise 0. */
   readonly clock: SteadyClock;
@@ -81,6 +81,8 @@ export class ExpiryIndex {
   onExpiredCleared: ((expiryCell: number) => void) | undefined;
   /** Number of hidden keys with a separate expiry cell. */
   #hiddenCount = 0;
+  /** Until a time has been restored, `noteVanished` costs nothing. */
+  #hasRestored = false;
   /** This node's last write before the steady clock was last set. */
   #dotAtJump = 0;
   readonly #replica: ReplicaCore;
@@ -145,8 +147,14 @@ export class ExpiryIndex {
   #noteIfKept(cell: number): void {
     const { cells, slots } = this.#replica;
     if (cells.tag(cell) !== expiry.tag) return;
-    if (keptSlot(slots, cells.head(cell)) === NO_SLOT) this.kept.delete(cell);
-    else this.kept.add(cell);
+    if (!hasTimeOfDeleted(slots, cells.head(cell))) return void this.kept.delete(cell);
+    this.kept.add(cell);
+    this.#hasRestored ||= restoredSlot(slots, cells.head(cell)) !== NO_SLOT;
+  }
+
+  /** Call it when a key has disappeared, because it may leave a restored expiry behind. */
+  noteVanished(keyCell: number): void {
+    if (this.#hasRestored) for (const cell of this.#replica.cells.cellsWithNameOf(keyCell)) this.#noteIfKept(cell);
   }
 
   /** Sets EXPIRES on a key's cell, and copies EXPIRED from its expiry cell. Called when either cell is created. */

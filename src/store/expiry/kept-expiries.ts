@@ -3,8 +3,12 @@
  * they would stay for ever.
  *
  * The deletion turns the expiry into a *kept* one (crdt/scalars/expiry.ts), which readers ignore. Its node, or the heir,
- * restores that if the key shows again, and clears it once no concurrent write can arrive. A write that creates the key
+ * *restores* that if the key shows again, and clears it once no concurrent write can arrive. A write that creates the key
  * anew replaces it by "never", which also wins over a concurrent deletion's kept expiry and over a restored one.
+ *
+ * The survivor may be the duplicate of a deleted write, which a repair removes at any later time (ids/repairs/). Repairs
+ * ignore kept and restored expiries alike. If the survivor goes, its restored expiry is kept again, because further
+ * writes may be on their way.
  *
  * Example: `us` deletes a rate limiter that ends at 12:00, while `eu` counts a request. `us` receives that increment, and
  * lets the counter end at 12:00 again.
@@ -12,22 +16,27 @@
  * Cost: one further write per deletion of a key with an expiry, and the expiry's cell until all members have the deletion.
  */
 import { NO_SLOT } from '../../crdt/memory/slots.js';
-import { dropKept, expireAt, expiry, keptSlot, latestSlot, timeIn } from '../../crdt/scalars/expiry.js';
+import {
+  dropKept,
+  expiry,
+  isKept,
+  keptSlot,
+  latestSlot,
+  restore,
+  restoredSlot,
+  timeIn,
+} from '../../crdt/scalars/expiry.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Access } from '../access.js';
 import { EXPIRED, LIVE } from '../cells/cells.js';
 import { usesExpiryCell } from './expiry-index.js';
-import { removeExpiry } from './key-expiry.js';
+import { keepExpiryOfDeleted, removeExpiry } from './key-expiry.js';
 
 const SWEEP_MS = 200;
 const KEYS_PER_STEP = 500;
-/** If a repair takes longer, the survivor gets its expiry, and stays until then. */
-const REPAIR_WAIT_MS = 5000;
 
 export class KeptExpiries {
   readonly #access: Access;
-  /** By expiry cell: since when its restoration waits for repairs. */
-  readonly #waitingSince = new Map<number, number>();
   #nextSweepAt = Number.NEGATIVE_INFINITY;
 
   constructor(access: Access) {
@@ -39,7 +48,6 @@ export class KeptExpiries {
     const { frontier, isFenced, replica } = this.#access;
     const { actors, cells, changes, cluster, expiryIndex, keyBirths, slots, vv } = replica;
     if (now < this.#nextSweepAt || isFenced) return;
-    for (const cell of this.#waitingSince.keys()) if (!expiryIndex.kept.has(cell)) this.#waitingSince.delete(cell);
     if (expiryIndex.kept.size === 0 || !cluster.isServing()) return;
     const byAll = frontier.awaited('expiry').length > 0 ? new VersionVector() : cluster.settled(vv);
     const byPresent = cluster.settled(vv, 'present');
@@ -50,7 +58,7 @@ export class KeptExpiries {
     for (const cell of expiryIndex.kept) {
       if (left-- === 0) break;
       expiryIndex.kept.delete(cell);
-      const slot = cells.exists(cell) && cells.tag(cell) === expiry.tag ? keptSlot(slots, cells.head(cell)) : NO_SLOT;
+      const slot = cells.exists(cell) && cells.tag(cell) === expiry.tag ? this.#undecidedSlot(cell) : NO_SLOT;
       if (slot === NO_SLOT) continue;
       expiryIndex.kept.add(cell);
       const [actor, dot] = [slots.actor(slot), slots.dot(slot)];
@@ -58,23 +66,29 @@ export class KeptExpiries {
       ownCount++;
       // A member that is away cannot have written to a key that was created after it had left.
       const settled = keyBirths.periodOf(cell) >= firstPeriod ? byPresent : byAll;
-      this.#decide(cell, now, /* isSettled */ settled.get(actor) >= dot);
+      if (isKept(slots, slot)) this.#decide(cell, /* isSettled */ settled.get(actor) >= dot);
+      else keepExpiryOfDeleted(this.#access, cells.name(cell));
     }
     const hasBacklog = count === KEYS_PER_STEP && vv.get(replica.self) - dotBefore > ownCount / 2;
     this.#nextSweepAt = hasBacklog ? now : now + SWEEP_MS;
     if (hasBacklog) changes.requestStep();
   }
 
-  #decide(cell: number, now: number, isSettled: boolean): void {
+  /** The slot of a restored expiry that has lost its survivor, or else of a kept one; or NO_SLOT. */
+  #undecidedSlot(cell: number): number {
+    const { cells, slots } = this.#access.replica;
+    const restored = restoredSlot(slots, cells.head(cell));
+    const isOrphan = restored !== NO_SLOT && !cells.hasFlag(cell, EXPIRED) && !this.#hasSurvivor(cell);
+    return isOrphan ? restored : keptSlot(slots, cells.head(cell));
+  }
+
+  #decide(cell: number, isSettled: boolean): void {
     const access = this.#access;
     const { cells, self, slots } = access.replica;
-    const hasSurvivor = cells
-      .cellsWithNameOf(cell)
-      .some((other) => cells.hasFlag(other, LIVE) && usesExpiryCell(access.replica.type(other)));
+    const hasSurvivor = this.#hasSurvivor(cell);
     const latest = latestSlot(slots, cells.head(cell));
-    const [time, isKept] = [timeIn(slots, latest), slots.value(latest) < 0];
-    if (hasSurvivor && isKept && this.#waitsForRepairs(cell, now)) return;
-    if (hasSurvivor && isKept) access.mutate(cell, (head, dot) => expireAt(slots, head, self, dot, time));
+    const time = timeIn(slots, latest);
+    if (hasSurvivor && isKept(slots, latest)) access.mutate(cell, (head, dot) => restore(slots, head, self, dot, time));
     else if (!isSettled) return;
     // A concurrent write has brought an expiry of its own, which may have hidden it by now.
     else if (hasSurvivor || cells.hasFlag(cell, EXPIRED))
@@ -82,15 +96,10 @@ export class KeptExpiries {
     else removeExpiry(access, cells.name(cell));
   }
 
-  /**
-   * The survivor may be the duplicate of a write that the deletion has removed. A restored expiry would look like a
-   * renewal, which keeps a repair from removing it (ids/repairs/supersession.ts).
-   */
-  #waitsForRepairs(cell: number, now: number): boolean {
-    const { ids } = this.#access;
-    if (ids === undefined || !(ids.hasDuplicates || ids.hasStaleVersions)) return false;
-    const since = this.#waitingSince.get(cell) ?? now;
-    this.#waitingSince.set(cell, since);
-    return now - since < REPAIR_WAIT_MS;
+  #hasSurvivor(cell: number): boolean {
+    const { replica } = this.#access;
+    return replica.cells
+      .cellsWithNameOf(cell)
+      .some((other) => replica.cells.hasFlag(other, LIVE) && usesExpiryCell(replica.type(other)));
   }
 }

@@ -28,7 +28,8 @@ export const REMOVE_EXPIRY: RecordedOp<ExpiryOp> = { op: { time: REMOVED } };
 /** The store's own last change of the expiry of a key. */
 export function lastExpiryOp({ replica: { cells, self, slots } }: Engine, key: string): RecordedOp<ExpiryOp> {
   const own = slots.find(cells.head(cells.find(type.expiry.tag, cells.encode(key, NO_PARENT), NO_PARENT)), self);
-  return own === NO_SLOT ? REMOVE_EXPIRY : { op: { time: slots.value(own) } };
+  if (own === NO_SLOT) return REMOVE_EXPIRY;
+  return { op: { time: type.isKept(slots, own) ? -type.timeIn(slots, own) : type.timeIn(slots, own) } };
 }
 
 /** The expected expiry: the latest time among the changes that no later change has replaced. */

@@ -230,8 +230,6 @@ export class Judgement {
     if (twin.until === undefined ? key.hasExpiry() : twin.until <= now) return true;
     // "dropped field": somebody has written the key over the twin.
     if (key.hasRivalOf(version)) return false;
-    // "updated twin": a deletion has passed the twin's expiry on (expiry/kept-expiries.ts), which is no renewal.
-    if (twin.until !== NEVER && key.until === twin.until) return false;
     // "renewed twin"
     return key.isRenewed(({ actor, dot }) => executions.some((one) => one.hasSeen(actor, dot)));
   }

@@ -92,7 +92,7 @@ const KINDS: Readonly<Record<number, Kind | undefined>> = {
   },
   [set.tag]: IN_SLOT,
   [flag.tag]: IN_SLOT,
-  // A kept expiry ends nothing.
+  // A kept or restored expiry is negative. No user has set it, so it is no renewal, and no repair removes it.
   [expiry.tag]: { ...IN_SLOT, isLive: (slots, _head, slot) => slots.value(slot) > 0 },
   [scores.sorted.tag]: {
     isLive(slots, head, slot) {
