@@ -9,16 +9,18 @@
  */
 import { NEVER } from '../../base/expiry-time.js';
 import * as type from '../../crdt/scalars/expiry.js';
-import { NO_SLOT } from '../../crdt/memory/slots.js';
+import { isActorKind, NO_SLOT } from '../../crdt/memory/slots.js';
 import { NO_PARENT } from '../../store/cells/cells.js';
 import type { Engine } from '../../store/engine.js';
 import { observedRemoveReference } from '../reference-type.js';
 import { lastOwnDot, type OnStore, type RecordedOp, type Subject } from '../subject.js';
-import { type Event, unobserved } from './event.js';
+import { type Event, sees, unobserved } from './event.js';
 
 export interface ExpiryOp {
   /** Milliseconds since 1970, NEVER, or REMOVED. Negative if a deletion has kept it. */
   readonly time: number;
+  /** Set if it replaces only kept times, and its author's own. */
+  readonly dropsKept?: true;
 }
 
 /** A special `time` that removes the expiry, as deleting or overwriting the key does. */
@@ -27,22 +29,34 @@ export const REMOVE_EXPIRY: RecordedOp<ExpiryOp> = { op: { time: REMOVED } };
 
 /** The store's own last change of the expiry of a key. */
 export function lastExpiryOp({ replica: { cells, self, slots } }: Engine, key: string): RecordedOp<ExpiryOp> {
-  const own = slots.find(cells.head(cells.find(type.expiry.tag, cells.encode(key, NO_PARENT), NO_PARENT)), self);
+  const head = cells.head(cells.find(type.expiry.tag, cells.encode(key, NO_PARENT), NO_PARENT));
+  const own = slots.find(head, self);
   if (own === NO_SLOT) return REMOVE_EXPIRY;
-  return { op: { time: type.isKept(slots, own) ? -type.timeIn(slots, own) : type.timeIn(slots, own) } };
+  const time = type.isKept(slots, own) ? -type.timeIn(slots, own) : type.timeIn(slots, own);
+  // Any other change leaves no time of another actor.
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
+    if (slot !== own && isActorKind(slots.actor(slot)) && slots.value(slot) !== REMOVED)
+      return { op: { time, dropsKept: true } };
+  return { op: { time } };
 }
 
 /** The expected expiry: the latest time among the changes that no later change has replaced. */
 function expiryModel(events: readonly Event<ExpiryOp>[]): number {
   // A change survives unless the author of another change had observed it.
-  const surviving = unobserved(events, events);
+  const drops = events.filter(({ op }) => op.dropsKept === true);
+  const overwrites = events.filter(({ op }) => op.dropsKept !== true);
+  const surviving = unobserved(events, overwrites).filter(
+    (event) => !drops.some((drop) => drop.actor === event.actor && sees(drop, event)),
+  );
   return latest(surviving.map(({ op }) => op.time));
 }
 
 /** The state is a list of times, each tagged with the id of its operation. */
 const expiryReference = observedRemoveReference<ExpiryOp, number>(
-  // An operation replaces the whole list.
-  (_entries, { time }, id) => (time === REMOVED ? [] : [{ ...id, value: time }]),
+  (entries, { time, dropsKept }, id) => [
+    ...entries.filter(({ process, value }) => dropsKept === true && value > REMOVED && process !== id.process),
+    ...(time === REMOVED ? [] : [{ ...id, value: time }]),
+  ],
   // Readers see the latest time in the list.
   (entries) => latest(entries.map(({ value }) => value)),
 );

@@ -87,8 +87,8 @@ export class Absences {
   /** Checks an operation of the background work of `remover`. Returns a failure message, or undefined. */
   check(remover: Process, { type, key, context, op }: Operation, history: History): string | undefined {
     if (this.#vectors === undefined || type !== 'expiry') return undefined;
-    // Restoring the expiry that a deletion has kept removes nothing.
-    if ((op as ExpiryOp).time > 0) return undefined;
+    // Restoring the expiry that a deletion has kept removes nothing, and nor does dropping it beside another.
+    if ((op as ExpiryOp).time > 0 || (op as ExpiryOp).dropsKept === true) return undefined;
     const isIn = (vector: readonly number[]) => (event: Event<unknown>) => event.dot <= (vector[event.actor] ?? 0);
     const expiresAt = onStoreOf(type).expiresAt?.(history.eventsOn(type, key).filter(isIn(context))) as number;
     const events = history.eventsOn('counter', key).filter(isIn(context));
