@@ -42,7 +42,9 @@ export const DOUBLE_BYTES: Uint8Array = new Uint8Array(DOUBLE.buffer);
 export const FLOAT: Float32Array = new Float32Array(1);
 export const FLOAT_BYTES: Uint8Array = new Uint8Array(FLOAT.buffer);
 /** Strings up to this length are usually encoded here, without a call of the native encoder. */
-const SHORT_TEXT = 63;
+const SHORT_TEXT = 127;
+/** From this length on, `set` is faster than a loop. */
+const LONG_COPY_BYTES = 64;
 /**
  * `anyUpTo` checks the size after every 256th item, and after each nested value or string of at least 256 characters.
  */
@@ -231,6 +233,15 @@ export class Writer {
   rest(b: Uint8Array): void {
     this.#roomFor(b.length).set(b, this.#length);
     this.#length += b.length;
+  }
+
+  /** Like `rest`, for a part of `b`. */
+  append(b: Uint8Array, start: number, end: number): void {
+    if (IN_PAGE || end - start >= LONG_COPY_BYTES) return this.rest(b.subarray(start, end));
+    const buffer = this.#roomFor(end - start);
+    let to = this.#length;
+    for (let at = start; at < end; at++) buffer[to++] = b[at] as number;
+    this.#length = to;
   }
 
   /** Like `rest`, for `length` bytes in little-endian words from `start` on. It is faster for short content. */

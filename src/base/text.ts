@@ -34,7 +34,7 @@ export function fromUtf8(bytes: Uint8Array, start = 0, end: number = bytes.lengt
 
 /** Scratch arrays for `decodeAscii`, by length. */
 const CHARACTER_CODES: number[][] = [];
-const MAX_CHARACTER_CODES = 48;
+const MAX_CHARACTER_CODES = 96;
 
 /** For texts such as identifiers, twice as fast as the native decoder. Undefined for longer texts and other characters. */
 function decodeAscii(bytes: Uint8Array, start: number, end: number): string | undefined {

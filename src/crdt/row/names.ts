@@ -20,6 +20,8 @@ export interface FieldName {
   readonly bytes: Uint8Array;
   /** Scratch space for finding duplicates. */
   mark: number;
+  /** Its code in the last table that was asked, which spares most look-ups. */
+  lastCode: number;
 }
 
 /** The names that a message has defined so far. */
@@ -38,7 +40,7 @@ export function nameOf(text: string): FieldName | undefined {
   if (known !== undefined || text.length > MAX_NAME_BYTES || text === '__proto__') return known;
   const bytes = utf8(text);
   if (bytes.length > MAX_NAME_BYTES || fromUtf8(bytes) !== text) return undefined;
-  const name = { text: ownText(text), bytes, mark: 0 };
+  const name = { text: ownText(text), bytes, mark: 0, lastCode: SPELLED };
   if (BY_TEXT.size === CACHED_NAMES) BY_TEXT.clear();
   BY_TEXT.set(name.text, name);
   return name;
@@ -105,7 +107,8 @@ export class NameTable {
 
   /** Returns a code for one more use of the name, or SPELLED. */
   acquire(name: FieldName): number {
-    const code = this.#codes.get(name.text) ?? this.#add(name);
+    if (this.#names[name.lastCode] !== name) name.lastCode = this.#codes.get(name.text) ?? this.#add(name);
+    const code = name.lastCode;
     if (code !== SPELLED) this.countUse(code, 1);
     return code;
   }

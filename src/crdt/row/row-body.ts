@@ -20,8 +20,6 @@ import type { FieldName } from './names.js';
 
 /** No value of a row is so large that readers would leave it encoded. */
 export const MAX_ROW_VALUE_BYTES = 1000;
-/** From this length on, `set` is faster than a loop. */
-const LONG_COPY_BYTES = 48;
 
 /** A row apart from any storage. It is valid until the memory of its body changes. */
 export interface EncodedRow {
@@ -68,7 +66,7 @@ export function encodeRun(names: readonly FieldName[], all: Version): EncodedRow
   const { actor, dot, time } = all;
   const isLive = time !== REMOVED_TIME;
   body.restart();
-  appendBytes(body, all.bytes, all.start, all.end);
+  body.append(all.bytes, all.start, all.end);
   body.uint(withFlag(names.length, false));
   body.uint(withFlag(0, isLive));
   body.uint(names.length - 1);
@@ -118,7 +116,7 @@ function writeValues(fields: readonly Field[]): number {
       end = next.end;
     }
     body.uint(first.end - first.start);
-    appendBytes(body, first.bytes, first.start, end);
+    body.append(first.bytes, first.start, end);
   }
   return count;
 }
@@ -146,14 +144,7 @@ function writeRuns(fields: readonly Field[], actors: readonly number[], dots: re
 
 export function writeValueOf({ bytes, start, end }: Version, w: Writer): void {
   w.uint(end - start);
-  appendBytes(w, bytes, start, end);
-}
-
-export function appendBytes(w: Writer, bytes: Uint8Array, start: number, end: number): void {
-  if (end - start >= LONG_COPY_BYTES) return w.rest(bytes.subarray(start, end));
-  let to = w.extend(end - start);
-  const { buffer } = w;
-  for (let at = start; at < end; at++) buffer[to++] = bytes[at] as number;
+  w.append(bytes, start, end);
 }
 
 /**
@@ -217,7 +208,7 @@ export function withoutValues(row: EncodedRow): EncodedRow {
   skipValues(r, row.liveCount);
   stripped.restart();
   for (let i = 0; i < row.liveCount; i++) stripped.uint(0);
-  appendBytes(stripped, row.bytes, r.position, row.end);
+  stripped.append(row.bytes, r.position, row.end);
   return { ...row, bytes: stripped.buffer, start: 0, end: stripped.length };
 }
 

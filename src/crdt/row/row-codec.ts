@@ -14,16 +14,7 @@ import { readDot, writeDot } from '../merge/chain-codec.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
 import { areDistinct, type FieldName, MAX_NAME_BYTES, type MessageNames, nameIn } from './names.js';
-import {
-  appendBytes,
-  checkBody,
-  type EncodedRow,
-  encodeFields,
-  fieldsIn,
-  isNewTo,
-  malformed,
-  withoutValues,
-} from './row-body.js';
+import { checkBody, type EncodedRow, encodeFields, fieldsIn, isNewTo, malformed, withoutValues } from './row-body.js';
 import { isUniform, loadRow, MAX_MERGED_FIELDS, storeRow } from './stored-row.js';
 import { readUniform, type Shape, writeUniform } from './uniform-codec.js';
 
@@ -59,7 +50,7 @@ export class RowEncoder {
       numbers.set(name.text, numbers.size);
       w.bytes(name.bytes);
     }
-    appendBytes(w, bytes, start, end);
+    w.append(bytes, start, end);
   }
 }
 

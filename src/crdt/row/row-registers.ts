@@ -7,7 +7,7 @@ import { writeActor } from '../merge/chain-codec.js';
 import { REMOVED } from '../merge/observed-remove.js';
 import { type Field, newVersion, REMOVED_TIME, sortVersions, type Version } from './fields.js';
 import type { FieldName } from './names.js';
-import { appendBytes, fieldsIn, MAX_ROW_VALUE_BYTES } from './row-body.js';
+import { fieldsIn, MAX_ROW_VALUE_BYTES } from './row-body.js';
 import { loadRow } from './stored-row.js';
 
 const scratch = new Writer();
@@ -66,5 +66,5 @@ export function canonicalField(slots: Slots, { versions }: Field, w: Writer): vo
 
 function appendWrite({ bytes, end, start, time }: Version, w: Writer): void {
   w.uint(time);
-  appendBytes(w, bytes, start, end);
+  w.append(bytes, start, end);
 }

@@ -10,7 +10,7 @@ import { REMOVED } from '../merge/observed-remove.js';
 import { CELL, FIRST_BLOCK, NO_SLOT, type Slots } from '../memory/slots.js';
 import type { Field } from './fields.js';
 import { type FieldName, MAX_NAME_BYTES, nameIn, NameTable, SPELLED } from './names.js';
-import { appendBytes, type EncodedRow, fieldsIn, readerAt } from './row-body.js';
+import { type EncodedRow, fieldsIn, readerAt } from './row-body.js';
 
 /** The counts have this many values each. Merges can exceed the limit of a write, but not so far. */
 export const MAX_MERGED_FIELDS: number = 2 ** 15;
@@ -98,8 +98,8 @@ export function storeRow(slots: Slots, head: number, row: EncodedRow, hasUniform
   }
   block.restart();
   block.uint(names.length);
-  appendBytes(block, names.buffer, 0, names.length);
-  appendBytes(block, row.bytes, row.start, row.end);
+  block.append(names.buffer, 0, names.length);
+  block.append(row.bytes, row.start, row.end);
   let own = head;
   if (own === NO_SLOT) own = slots.push(NO_SLOT, CELL, 0, slots.storeBytes(block.buffer, 0, block.length));
   else {

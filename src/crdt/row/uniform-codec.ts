@@ -16,7 +16,6 @@ import type { VersionVector } from '../version-vector.js';
 import { continues, type Field, newVersion, REMOVED_TIME, sortVersions, type Version, versionOf } from './fields.js';
 import { areDistinct, type FieldName, nameIn } from './names.js';
 import {
-  appendBytes,
   checkValue,
   type EncodedRow,
   encodeFields,
@@ -69,7 +68,7 @@ export function writeUniform(row: EncodedRow, w: Writer, top: VersionVector, sen
   if (row.actors.length === 1) {
     const all = runIn(row);
     writeSlot(all, w, top);
-    return appendBytes(w, all.bytes, all.start, all.end);
+    return w.append(all.bytes, all.start, all.end);
   }
   const fields = fieldsIn(row);
   for (const last of (fields.at(-1) as Field).versions) {

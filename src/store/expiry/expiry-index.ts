@@ -279,7 +279,13 @@ export class ExpiryIndex {
   expiryCellOf(cell: number): number {
     const { cells } = this.#replica;
     if (holdsExpiry(this.#replica.type(cell))) return cell;
-    const expiryCell = cells.find(expiry.tag, cells.encodeBytes(cells.keyBytes(cell), NO_PARENT), NO_PARENT);
+    // An expiry is usually created right after its key.
+    const expiryCell = cells.findNear(
+      cell + 1,
+      expiry.tag,
+      cells.encodeSpan(cells.nameSpan(cell), NO_PARENT),
+      NO_PARENT,
+    );
     this.#replica.resolveTree(expiryCell);
     return expiryCell;
   }
