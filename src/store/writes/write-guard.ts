@@ -22,6 +22,8 @@ export class WriteGuard {
   #maxChanges = Number.POSITIVE_INFINITY;
   /** The first error that a nested `atomically` threw after it had written. It forces the transaction to roll back. */
   #nestedFailure: { readonly error: unknown } | undefined;
+  /** Whether the `last` step of the outermost transaction runs. */
+  #isInLastStep = false;
   /** The *fence*: while this error is set, every write throws it. */
   #fence: MerganserError | undefined;
   #isFencePermanent = false;
@@ -72,9 +74,10 @@ export class WriteGuard {
   /**
    * Runs `work` as a transaction: if it throws, all its writes are undone. A nested call joins the open transaction. If
    * the nested `work` throws after it has written, the whole transaction fails, even if the error is caught.
+   * @param last runs within the transaction, after `work` has succeeded; see `beforeLastChange`
    */
-  atomically<T>(work: () => T): T {
-    if (this.#undoLog !== undefined) return this.#runNested(work);
+  atomically<T>(work: () => T, last?: () => void): T {
+    if (this.#undoLog !== undefined) return this.#runNested(work, last);
     const undoLog = new UndoLog(this.#replica);
     this.#undoLog = undoLog;
     this.#replica.moment.stopClock();
@@ -82,6 +85,8 @@ export class WriteGuard {
     try {
       const result = work();
       if (this.#nestedFailure !== undefined) throw this.#nestedFailure.error;
+      this.#isInLastStep = true;
+      last?.();
       undoLog.commit();
       return result;
     } catch (error) {
@@ -92,17 +97,28 @@ export class WriteGuard {
       this.#undoLog = undefined;
       this.#maxChanges = Number.POSITIVE_INFINITY;
       this.#nestedFailure = undefined;
+      this.#isInLastStep = false;
       this.#updateIsActive();
     }
   }
 
+  /**
+   * Call it before the change with which a `last` step ends. Nothing can fail after that change, so its cell is not
+   * copied for a rollback, unless an outer transaction goes on.
+   */
+  beforeLastChange(): void {
+    if (this.#isInLastStep) this.#undoLog = undefined;
+  }
+
   /** Runs a nested `atomically`. It gets no undo log of its own, which would copy large states once per nested call. */
-  #runNested<T>(work: () => T): T {
+  #runNested<T>(work: () => T, last: (() => void) | undefined): T {
     const { vv, self } = this.#replica;
     // Each local write raises this node's entry in the version vector.
     const dotBefore = vv.get(self);
     try {
-      return work();
+      const result = work();
+      last?.();
+      return result;
     } catch (error) {
       const hasWritten = vv.get(self) !== dotBefore;
       if (hasWritten) this.#nestedFailure ??= { error };

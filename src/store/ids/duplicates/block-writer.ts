@@ -1,73 +1,109 @@
-/** Appends this process's receipts to its open block (receipt-block.ts). The bytes stay in the store, which rolls them back. */
-import { ANY_BYTES, Reader, Writer } from '../../../base/bytes.js';
+/** Appends this process's receipts to its open block (receipt-block.ts), and stores the block after each of them. */
+import { ANY_BYTES, Writer } from '../../../base/bytes.js';
 import * as registers from '../../../crdt/register/register.js';
 import type { Access } from '../../access.js';
-import { LIVE, NO_CELL } from '../../cells/cells.js';
-import { writeReceipt } from './receipt-block.js';
+import { LIVE } from '../../cells/cells.js';
+import { type PackedReceipt, writeReceipt } from './receipt-block.js';
 
 /** Each further receipt copies the block, and a frame sends it whole. */
 const MAX_BYTES = 2048;
+/** The longest encoding of the length of the receipts. */
+const LENGTH_BYTES = 5;
 
 export interface NewBlock {
   readonly name: string;
-  readonly time: number;
   /** The fields of its record before the receipts. */
   readonly fields: readonly unknown[];
 }
 
-const [receipts, record] = [new Writer(), new Writer()];
+interface OpenBlock {
+  readonly name: string;
+  readonly time: number;
+  /** The stored write of its register, up to the length of the receipts. */
+  readonly header: Uint8Array;
+  /** Valid while `cells.lookupVersion` stays the same. */
+  cell: number;
+  lookupVersion: number;
+}
+
+const scratch = new Writer();
 
 export class BlockWriter {
+  /** The name of the block with the last receipt. */
+  lastName = '';
   readonly #access: Access;
   readonly #newBlock: (time: number) => NewBlock;
-  /** `header` is the encoded record, up to the length of its receipts. */
-  #open: { readonly name: string; readonly time: number; readonly header: Uint8Array } | undefined;
+  /** Room for the header and the length, and then the receipts. */
+  readonly #bytes = new Writer();
+  #open: OpenBlock | undefined;
 
   constructor(access: Access, newBlock: (time: number) => NewBlock) {
     this.#access = access;
     this.#newBlock = newBlock;
   }
 
-  /** Errors: those of a write, such as OUT_OF_MEMORY. @param time milliseconds since 1970 */
-  append(hashes: string, time: number, content: readonly unknown[]): void {
-    const access = this.#access;
-    const { cells, clock, self, slots, vv } = access.replica;
+  /**
+   * Must be the last change of its transaction. Only the first receipt of a block is reported to `onReservedChange`.
+   * Errors: those of a write, such as OUT_OF_MEMORY.
+   * @param time milliseconds since 1970
+   */
+  append(hashes: string, time: number, content: readonly unknown[]): PackedReceipt {
+    const [access, bytes] = [this.#access, this.#bytes];
+    const { cells, self, slots, vv } = access.replica;
     access.guard.checkMemory();
-    let cell = this.#open === undefined ? NO_CELL : cells.findKey(registers.register.tag, this.#open.name);
-    // The block is gone once it has become a page.
-    const stored = cells.hasFlag(cell, LIVE) ? registers.encodedValue(slots, cells.head(cell)) : undefined;
-    receipts.restart();
-    if (this.#open === undefined || stored === undefined || stored.end - stored.start >= MAX_BYTES) {
-      const { name, fields } = this.#newBlock(time);
-      // A rollback frees the dot in its name for another record.
-      access.guard.onRollback(() => this.close());
-      cell = access.writableCell(registers.register.tag, name);
-      this.#open = { name, time, header: headerOf(fields) };
-    } else {
-      const r = new Reader(stored.bytes);
-      r.position = stored.start + this.#open.header.length;
-      receipts.rest(r.view(MAX_BYTES));
-    }
-    writeReceipt(receipts, hashes, time - this.#open.time, vv.get(self) + 1, content);
-    record.restart();
-    record.uint(clock.next());
-    record.rest(this.#open.header);
-    record.bytes(receipts.buffer.subarray(0, receipts.length));
-    access.mutate(cell, (head, dot) =>
-      registers.assignEncoded(slots, head, self, dot, record.buffer, 0, record.length),
-    );
+    const block = this.#openWithRoom() ?? this.#begin(time);
+    // After a failure or a rollback, `#bytes` has a receipt that the store lacks.
+    this.close();
+    access.guard.onRollback(this.close);
+    const { cell, header } = block;
+    const offset = header.length + LENGTH_BYTES;
+    const start = bytes.length - offset;
+    const delayMs = time - block.time;
+    const dot = vv.get(self) + 1;
+    writeReceipt(bytes, hashes, delayMs, dot, content);
+    const end = bytes.length - offset;
+    scratch.restart();
+    scratch.uint(end);
+    const from = LENGTH_BYTES - scratch.length;
+    bytes.buffer.set(header, from);
+    for (let i = 0; i < scratch.length; i++) bytes.buffer[from + header.length + i] = scratch.buffer[i] as number;
+    if (start > 0) access.guard.beforeLastChange();
+    access.beginChange(cell);
+    const head = registers.assignEncoded(slots, cells.head(cell), self, dot, bytes.buffer, from, bytes.length);
+    if (start > 0) access.endOverwrite(cell, head, dot);
+    else access.endChange(cell, head, dot);
+    this.#open = block;
+    this.lastName = block.name;
+    return { hashes, delayMs, dot, start, end };
   }
 
   /** Lets the next receipt begin a new block, so that frames do not send the earlier ones again. */
-  close(): void {
+  readonly close = (): void => {
     this.#open = undefined;
-  }
-}
+  };
 
-function headerOf(fields: readonly unknown[]): Uint8Array {
-  record.restart();
-  record.array(fields.length + 1);
-  for (const field of fields) record.any(field);
-  record.byte(ANY_BYTES);
-  return record.buffer.slice(0, record.length);
+  #openWithRoom(): OpenBlock | undefined {
+    const [block, { cells }] = [this.#open, this.#access.replica];
+    if (block === undefined || this.#bytes.length >= MAX_BYTES) return undefined;
+    if (block.lookupVersion !== cells.lookupVersion) {
+      block.cell = cells.findKey(registers.register.tag, block.name);
+      block.lookupVersion = cells.lookupVersion;
+    }
+    // The block is gone once it has become a page.
+    return cells.hasFlag(block.cell, LIVE) ? block : undefined;
+  }
+
+  #begin(time: number): OpenBlock {
+    const { cells, clock } = this.#access.replica;
+    const { name, fields } = this.#newBlock(time);
+    const cell = this.#access.writableCell(registers.register.tag, name);
+    scratch.restart();
+    scratch.uint(clock.next());
+    scratch.array(fields.length + 1);
+    for (const field of fields) scratch.any(field);
+    scratch.byte(ANY_BYTES);
+    this.#bytes.restart(2 * MAX_BYTES);
+    this.#bytes.extend(scratch.length + LENGTH_BYTES);
+    return { name, time, header: scratch.finish(), cell, lookupVersion: cells.lookupVersion };
+  }
 }

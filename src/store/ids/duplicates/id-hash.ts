@@ -1,8 +1,9 @@
 /** The stored form of an id: 84 bits of SHA-256, as ASCII. A weaker hash would let a tenant aim at the ids of others. */
 import { digest } from 'lib0/hash/sha256';
-import { utf8 } from '../../../base/text.js';
+import { charCodeAt, utf8 } from '../../../base/text.js';
 
 export const HASH_LENGTH = 12;
+const CODES = Array.from({ length: HASH_LENGTH }, () => 0);
 
 /** Returns one character for each byte. Servers have a faster function than the pure layers may import. */
 export type Sha256 = (text: string) => string;
@@ -21,10 +22,10 @@ export function hashOfParts(parts: readonly unknown[], sha256: Sha256 = portable
 export function hashOfWrite(
   owner: string,
   id: string,
-  keys: Iterable<string>,
+  keys: readonly string[],
   sha256: Sha256 = portableSha256,
 ): string {
-  return hashOfParts(['write', owner, id, [...new Set(keys)].sort()], sha256);
+  return hashOfParts(['write', owner, id, keys.length < 2 ? keys : [...new Set(keys)].sort()], sha256);
 }
 
 export function hashOfScope(owner: string, id: string, scope: string, sha256?: Sha256): string {
@@ -32,7 +33,6 @@ export function hashOfScope(owner: string, id: string, scope: string, sha256?: S
 }
 
 function shortened(hash: string): string {
-  const codes: number[] = [];
-  for (let i = 0; i < HASH_LENGTH; i++) codes.push(hash.charCodeAt(i) & 0x7f);
-  return String.fromCharCode(...codes);
+  for (let i = 0; i < HASH_LENGTH; i++) CODES[i] = charCodeAt.call(hash, i) & 0x7f;
+  return String.fromCharCode.apply(null, CODES);
 }

@@ -99,7 +99,7 @@ export class Once {
   }
 
   /** Returns how to record the write; undefined if it is a duplicate. */
-  #claim(name: WriteName, keys: Iterable<string>): Commit | undefined {
+  #claim(name: WriteName, keys: readonly string[]): Commit | undefined {
     const records = this.#records;
     if (name.kind === 'hash') return records.knows(name.hash) ? undefined : this.#receiptOf(name.hash, name.claim?.());
     if (name.kind === 'repetition') {
@@ -120,7 +120,7 @@ export class Once {
 
   #receiptOf(hash: string, claims: FurtherClaims = NO_FURTHER_CLAIMS): Commit {
     return (effects, execution) => {
-      const content: unknown[] = [effects, ...encodeClaims(claims)];
+      const content: unknown[] = claims.alias === undefined ? [effects] : [effects, ...encodeClaims(claims)];
       if (execution !== undefined && execution[1].length > 0) content.push(execution);
       this.#records.writeReceipt(hash, claims, content);
     };
@@ -140,14 +140,14 @@ export class Once {
     try {
       this.#record(
         work,
-        (effects, execution) => (this.#claim(name, keys) ?? undo())(effects, execution),
+        (effects, execution) => (this.#claim(name, [...keys]) ?? undo())(effects, execution),
         new Effects(replica, keys),
       );
       return 'executed';
     } catch (error) {
       if (error === UNDO) return this.#skip();
       const tried = error instanceof MerganserError && CAUSED_BY_FIRST.includes(error.code) && this.#keysInTrial(work);
-      if (tried === false || this.#claim(name, tried) !== undefined) throw error;
+      if (tried === false || this.#claim(name, [...tried]) !== undefined) throw error;
       return this.#skip();
     }
   }
@@ -167,16 +167,17 @@ export class Once {
     const access = this.#access;
     assert(access.effects === undefined, 'an effect belongs to one receipt');
     const from = access.replica.vv.get(access.replica.self);
-    access.guard.atomically(() => {
-      access.effects = effects;
-      try {
-        work();
-      } finally {
-        access.effects = undefined;
-      }
+    const leaveReceipt = (): void => {
+      access.effects = undefined;
       access.guard.limitTransaction(Number.POSITIVE_INFINITY);
       commit(effects.list, executionIn(access.replica, access.guard.changedCells(), from));
-    });
+    };
+    access.effects = effects;
+    try {
+      access.guard.atomically(work, leaveReceipt);
+    } finally {
+      access.effects = undefined;
+    }
   }
 }
 

@@ -25,7 +25,8 @@ export function writeReceipt(w: Writer, hashes: string, delayMs: number, dot: nu
   w.string(hashes);
   w.int(delayMs);
   w.uint(dot);
-  w.bytes(content.buffer.subarray(0, content.length));
+  w.uint(content.length);
+  w.append(content.buffer, 0, content.length);
 }
 
 /** The receipts from a position on. Their content stays encoded. */

@@ -110,11 +110,11 @@ export class RecordQueue {
     this.weight += weightOf(record);
   }
 
-  /** Call it when a block has got further receipts. */
-  noteGrowth({ dot, time }: IdRecord, count: number): void {
+  /** Call it when a block has got a further receipt. */
+  noteGrowth({ dot, time }: IdRecord): void {
     this.#lastDot = Math.max(this.#lastDot, dot);
     this.latestTime = Math.max(this.latestTime, time);
-    this.weight += count;
+    this.weight++;
   }
 
   delete(record: IdRecord): void {
@@ -145,6 +145,7 @@ export class Records {
   readonly #blocks = new Map<number, IdRecord>();
   readonly #byName = new Map<string, IdRecord>();
   readonly #bySubject = new Map(Object.keys(KINDS).map((kind) => [kind, new Map<string, readonly IdRecord[]>()]));
+  readonly #receipts = this.#bySubject.get('receipt') as Map<string, readonly IdRecord[]>;
   /** Replaced instead of cleared, which would leave a table in V8's old generation for each write. */
   #changed = new Set<string>();
   #lastQueue: RecordQueue | undefined;
@@ -154,7 +155,7 @@ export class Records {
     this.#access = access;
     this.blockWriter = new BlockWriter(access, (time) => {
       const { node, incarnation } = access.replica;
-      return { name: this.#newName(time), time, fields: [BLOCK, node, incarnation, time, ''] };
+      return { name: this.#newName(time), fields: [BLOCK, node, incarnation, time, ''] };
     });
   }
 
@@ -163,7 +164,8 @@ export class Records {
   }
 
   knows(hash: string): boolean {
-    return this.#blockTable.has(hash) || this.table.has(hash) || this.about('receipt', hash).length > 0;
+    if (this.#blockTable.has(hash) || this.table.has(hash)) return true;
+    return this.#receipts.size > 0 && this.#receipts.has(hash);
   }
 
   /** The records of the same kind that share a subject with this one, including itself. */
@@ -231,8 +233,15 @@ export class Records {
   /** @param content that of a record of the kind `receipt` */
   writeReceipt(hash: string, claims: FurtherClaims, content: readonly unknown[]): void {
     if (!this.#access.gate.tryUse(RECEIPT_BLOCKS)) return this.write('receipt', hash, ...content);
-    this.blockWriter.append(hash + hashesIn(claims).join(''), this.#now(), content);
+    const hashes = claims.alias === undefined ? hash : hash + hashesIn(claims).join('');
+    const receipt = this.blockWriter.append(hashes, this.#now(), content);
     this.writes++;
+    const { lastName } = this.blockWriter;
+    const record = this.#byName.get(lastName);
+    // A hash that is known already needs the judgement of `update`.
+    const isNext = record?.block?.length === receipt.start && this.#knownAmong(hashes) === '';
+    if (isNext) this.#indexReceipt(record, record.block, receipt);
+    else this.noteChange(lastName);
   }
 
   /** Either clock may be the right one, and forgetting an id too early is worse than too late. */
@@ -335,22 +344,33 @@ export class Records {
 
   /** Indexes the receipts that a block has got since the last time. */
   #indexBlock(record: IdRecord, block: Block, bytes: Uint8Array, changed: Listener): void {
-    const added = receiptsIn(bytes, block.length);
     let contested = '';
-    for (const { hashes, delayMs, dot, start, end } of added) {
-      for (let i = 0; i < hashes.length; i += HASH_LENGTH)
-        if (this.knows(hashes.slice(i, i + HASH_LENGTH))) contested += hashes.slice(i, i + HASH_LENGTH);
-      this.#blockTable.addTo(record.page, hashes);
-      const size = end - start + (TABLE_BYTES * hashes.length) / HASH_LENGTH;
-      record.bytes += size;
-      this.bytes += size;
-      record.dot = dot;
-      record.time = Math.max(record.time, block.firstTime + delayMs);
+    for (const receipt of receiptsIn(bytes, block.length)) {
+      contested += this.#knownAmong(receipt.hashes);
+      this.#indexReceipt(record, block, receipt);
     }
-    block.count += added.length;
-    block.length = bytes.length;
-    record.queue.noteGrowth(record, added.length);
     this.#unpackAll(contested, changed);
+  }
+
+  #knownAmong(hashes: string): string {
+    let known = '';
+    for (let i = 0; i < hashes.length; i += HASH_LENGTH) {
+      const hash = hashes.length === HASH_LENGTH ? hashes : hashes.slice(i, i + HASH_LENGTH);
+      if (this.knows(hash)) known += hash;
+    }
+    return known;
+  }
+
+  #indexReceipt(record: IdRecord, block: Block, { hashes, delayMs, dot, start, end }: PackedReceipt): void {
+    this.#blockTable.addTo(record.page, hashes);
+    const size = end - start + (TABLE_BYTES * hashes.length) / HASH_LENGTH;
+    record.bytes += size;
+    this.bytes += size;
+    record.dot = dot;
+    record.time = Math.max(record.time, block.firstTime + delayMs);
+    block.count++;
+    block.length = end;
+    record.queue.noteGrowth(record);
   }
 
   /** Unpacks each receipt that has one of these hashes. */
