@@ -393,13 +393,15 @@ function readHello(reader: Reader): ClientHello {
 
 /** Decodes one item of a batch into the reused `operation`, and calls the handler. */
 function readItem(reader: Reader, operation: Operation, handler: ClientMessageHandler): void {
+  const once = readOnce(reader);
   const start = reader.position;
   const code = reader.byte();
   if (beginsWrite(code)) {
     decodeWrite(reader, code, operation);
-    handler.write(operation, reader.position - start);
+    handler.write(operation, reader.position - start, once);
     return;
   }
+  if (once !== undefined) throw new MerganserError('MALFORMED_MESSAGE', `item ${code} is no write`);
   if (isRead(code)) {
     const id = reader.uint();
     operation.code = code;
@@ -442,10 +444,6 @@ function readRareItem(code: number, reader: Reader, operation: Operation, handle
       decodeOperands(reader, operation);
       handler.repeatShare(operation);
       return;
-    case ItemCode.writeId:
-      return readWriteOnce(reader, operation, handler, readScopedId(reader));
-    case ItemCode.repeatedWrite:
-      return readWriteOnce(reader, operation, handler, reader.uint());
     case ItemCode.receipt:
       handler.receipt();
       return;
@@ -470,15 +468,10 @@ function readScopedId(reader: Reader): ScopedId {
   return { id, scope: reader.string(3 * MAX_WRITE_ID_CHARACTERS) };
 }
 
-function readWriteOnce(
-  reader: Reader,
-  operation: Operation,
-  handler: ClientMessageHandler,
-  once: ScopedId | number,
-): void {
-  const start = reader.position;
-  const code = reader.byte();
-  if (!beginsWrite(code)) throw new MerganserError('MALFORMED_MESSAGE', `item ${code} is no write`);
-  decodeWrite(reader, code, operation);
-  handler.write(operation, reader.position - start, once);
+/** What may precede a write: its id, or the number of the write that it repeats. */
+function readOnce(reader: Reader): ScopedId | number | undefined {
+  const code = reader.source[reader.position];
+  if (code !== ItemCode.writeId && code !== ItemCode.repeatedWrite) return undefined;
+  reader.byte();
+  return code === ItemCode.writeId ? readScopedId(reader) : reader.uint();
 }

@@ -28,7 +28,7 @@ import type { Address } from '../../http/address.js';
 import { addressedBy } from '../../service/addressed-places.js';
 import { canBeTakenBack } from '../../service/write-kinds.js';
 import { hashOfId, hashOfOperation, hashOfScopedId } from '../../service/once.js';
-import { keysOfId } from '../../service/operations.js';
+import { keysOfId } from '../../service/transactions.js';
 import type { Service } from '../../service/service.js';
 import type { Command } from './command.js';
 import { DONE, type Reply } from './reply.js';

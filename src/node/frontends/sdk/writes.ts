@@ -37,7 +37,9 @@ import { reportsExistence } from '../../../protocol/transaction.js';
 import type { Permissions } from '../../access/permissions.js';
 import { canBeTakenBack, kindOfWrite, mayOverwrite } from '../../service/write-kinds.js';
 import { declaresExistingPolicy, takeDocument } from '../../service/collections.js';
-import { performWrite, performOnce } from '../../service/operations.js';
+import { performWrite } from '../../service/operations.js';
+import { performOnce, performTransaction } from '../../service/transactions.js';
+import type { WriteName } from '../../../store/ids/duplicates/write-name.js';
 import { RefusedPolicies } from './refused-policies.js';
 import type { RequestConnection } from './request-connection.js';
 import { type ClientSession, describeCode } from '../../service/session.js';
@@ -253,23 +255,25 @@ export class ClientWrites implements Caller<unknown> {
         'OUT_OF_MEMORY',
         'the node had no room for the earlier increments of this session: try again once it has',
       );
-    const once = this.#once;
-    if (typeof once === 'object') return performOnce(store, target, operation, nameOfId(this.permissions, once));
-    if (this.session.isExactlyOnce && operation.code === Op.counter.increment)
-      return this.#incrementOnce(target, operation);
-    if (once !== undefined && canBeTakenBack(operation.code) && store.ids.isAvailable)
-      return performOnce(store, target, operation, {
-        kind: 'repetition',
-        session: this.session.id,
-        write: once,
-        sinceDot: this.#dotAtStart,
-      });
+    const isSum = this.session.isExactlyOnce && operation.code === Op.counter.increment;
+    if (isSum && typeof this.#once !== 'object') return this.#incrementOnce(target, operation);
+    const name = this.#nameOf(operation);
+    if (operation.code === Op.store.transaction) return performTransaction(store, operation, 'ignore', name);
+    if (name !== undefined) return performOnce(store, target, operation, name);
     if (operation.code === Op.counter.take) return this.#takeTotal(target, operation);
     if (operation.code === Op.store.take) return this.#takeDocument(operation);
     if (!isShare(operation.code)) return performWrite(store, target, operation);
     // A write to a gauge or presence changes the session's *share*, the part of the value that is removed when the
     // session ends.
     return this.session.writeShare(target, operation, this.#nextNumber);
+  }
+
+  /** The name under which the present write counts once, if it has an id or is a repetition. */
+  #nameOf({ code }: Operation): WriteName | undefined {
+    const once = this.#once;
+    if (typeof once === 'object') return nameOfId(this.permissions, once);
+    if (once === undefined || !canBeTakenBack(code) || !this.#service.store.ids.isAvailable) return undefined;
+    return { kind: 'repetition', session: this.session.id, write: once, sinceDot: this.#dotAtStart };
   }
 
   /** Increments a counter for a session with `exactlyOnce`: the number of the write keeps it from counting twice. */
