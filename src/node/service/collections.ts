@@ -24,6 +24,7 @@ import type { CollectionPolicy } from '../../store/collections/policy.js';
 import { checkCountQuery, type Query } from '../../store/collections/query.js';
 import { SnapshotCollection } from '../../store/collections/snapshot-collection.js';
 import type { Waiter } from '../../store/collections/waiters.js';
+import { WrittenFields } from '../../store/elements/written-fields.js';
 import type { Engine } from '../../store/engine.js';
 import type { Synchronous } from '../../store/store.js';
 import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
@@ -123,18 +124,27 @@ function* writeAfter(preparation: Steps<void>, ...write: Parameters<typeof write
 }
 
 function writeNow(store: Engine, collection: Collection, key: string, operation: Operation): boolean {
-  const fields = readFields(operation);
   const expiry = operation.expiry ?? NO_OPTIONS;
   if (operation.code === Op.store.updateDocument)
-    return collection.updateForClient(key, changesOfUpdate(fields), expiry);
-  collection.setForClient(key, fields as AnyDocument, expiry);
+    return collection.updateForClient(key, changesOfUpdate(operation), expiry);
+  collection.setForClient(
+    key,
+    WrittenFields.inOperand(operation.value) ?? WrittenFields.of(readFields(operation)),
+    expiry,
+  );
   store.keyWatches.onReplacement?.(key);
   return true;
 }
 
 /** An update has two operands, which may still be encoded: the fields to set, and the names of the fields to remove. */
-function changesOfUpdate({ set, remove }: Readonly<Record<string, unknown>>): AnyDocument {
-  return changesIn({ set: openValue(set), remove: decoded(remove) });
+function changesOfUpdate(operation: Operation): WrittenFields {
+  const { set, remove: encoded } = readFields(operation);
+  const remove = decoded(encoded);
+  const removesNone = !Array.isArray(remove) || remove.length === 0;
+  return (
+    (removesNone ? WrittenFields.inOperand(set) : undefined) ??
+    WrittenFields.of(changesIn({ set: openValue(set), remove }))
+  );
 }
 
 /**
@@ -164,8 +174,9 @@ export function takeDocument<R>(
 
 /** The fields that the update of a document, or the `assign` of a map, sets or removes. */
 export function namesOfChanges(operation: Operation): string[] {
-  const fields = readFields(operation);
-  return Object.keys(operation.code === Op.store.updateDocument ? changesOfUpdate(fields) : fields);
+  if (operation.code !== Op.store.updateDocument) return Object.keys(readFields(operation));
+  const { names, removed } = changesOfUpdate(operation);
+  return [...names, ...removed];
 }
 
 /** The changes in the form of `Collection.update`: a field with the value `undefined` is removed. */

@@ -29,7 +29,7 @@
  * Cost: `get` is a look-up and 0.1 microseconds per field. A document that changed costs the next query a microsecond
  * or two, and less than that per index.
  */
-import { checkFunction, checkOptions, withoutUndefined, wrongArgument } from '../../base/argument.js';
+import { checkFunction, checkOptions, wrongArgument } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { type ExpiryOptions, NEVER } from '../../base/expiry-time.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
@@ -49,12 +49,13 @@ import {
   setExpiry,
   writeExpiring,
 } from '../expiry/key-expiry.js';
+import { WrittenFields } from '../elements/written-fields.js';
 import { MapHandle } from '../handles/map.js';
 import { hashBytes } from '../indexes/key-index.js';
 import { utf8 } from '../../base/text.js';
 import { checkCollectionName, documentKey, documentPrefix } from '../../base/collection-name.js';
 import { type Catalog, catalogOf } from './catalog.js';
-import { changedFieldsOf, checkDocument, checkFieldCount, checkValues, listFields } from './document-checks.js';
+import { checkChanges, checkDocument, checkFieldCount, checkValues, checkWholeDocument } from './document-checks.js';
 import type { FieldName } from './field.js';
 import type { Follower } from './followers.js';
 import { idInParts, newIdOf } from './key-parts.js';
@@ -213,21 +214,23 @@ export class Collection<T extends object = AnyDocument, Input = never> {
    * UNIQUE_VIOLATION, OUT_OF_MEMORY; then nothing has changed.
    */
   set(id: string, doc: T | Input, options: ExpiryOptions = NO_OPTIONS): void {
-    this.#set(this.#keyOf(id), doc, options);
+    const key = this.#keyOf(id);
+    const valid = checkDocument(this.#schema === undefined ? doc : validate(this.#schema, key, doc));
+    this.#set(key, WrittenFields.of(valid), options);
   }
 
   /** @internal `set` by the document's key. Also VALUE_TOO_LARGE if it replaces more than fits into one step. */
-  setForClient(key: string, doc: T, options: ExpiryOptions): void {
-    this.#set(this.#checkKey(key), doc, options, 'client');
+  setForClient(key: string, fields: WrittenFields, options: ExpiryOptions): void {
+    this.#set(this.#checkKey(key), fields, options, 'client');
   }
 
-  #set(key: string, doc: T | Input, options: ExpiryOptions, writer?: 'client'): void {
-    const fields = checkDocument(this.#schema === undefined ? doc : validate(this.#schema, key, doc));
-    const { names, values } = listFields(fields);
+  #set(key: string, fields: WrittenFields, options: ExpiryOptions, writer?: 'client'): void {
+    checkWholeDocument(fields);
+    const { names } = fields;
     const access = this.#access;
     const { ttl, unique } = this.#catalog.policyOf(this.name);
     if (unique !== undefined && options !== AS_COPY)
-      checkUnique(this.#catalog, unique, { collection: this.name, key, fields, keepsOthers: false });
+      checkUnique(this.#catalog, unique, { collection: this.name, key, fields: fields.object, keepsOthers: false });
     const time = requestedExpiry(access, options) ?? this.#defaultExpiry(key, ttl);
     if (time !== undefined) checkMemoryForExpiry(access, key, map.tag);
     // `plainCell` is a fast look-up with three results:
@@ -242,24 +245,25 @@ export class Collection<T extends object = AnyDocument, Input = never> {
       checkWriteSize(access, this.#catalog.documents.ifLive(found), fields, /* isUpdate */ false);
     const from = access.replica.vv.get(access.replica.self);
     // If all given fields are registers, the write cannot fail halfway, and so needs no transaction.
-    const isOverwritten = found !== NO_CELL && access.plainFields.overwrite(found, names, values);
-    if (isOverwritten || this.#setRegisters(key, found, names, values)) {
+    const isOverwritten = found !== NO_CELL && access.plainFields.overwrite(found, fields);
+    if (isOverwritten || this.#setRegisters(key, found, fields)) {
       if (plain === NO_CELL) this.#replaceExpiry(key, time);
       else if (time !== undefined) setExpiry(access, key, map.tag, time);
-      if (found !== NO_CELL) access.ids?.order.keepUnchanged(key, fields, from);
+      if (found !== NO_CELL) access.ids?.order.keepUnchanged(key, names, from);
       return;
     }
     access.guard.atomically(() => {
-      new MapHandle(access, key).assign(withoutUndefined(fields));
+      MapHandle.assignFields(new MapHandle(access, key), fields);
       this.#removeOtherFields(key, names);
       this.#replaceExpiry(key, time);
     });
   }
 
   /** Returns false, and changes nothing, if a field needs the general path. */
-  #setRegisters(key: string, found: number, names: readonly string[], values: unknown[]): boolean {
+  #setRegisters(key: string, found: number, fields: WrittenFields): boolean {
+    const { names } = fields;
     const access = this.#access;
-    if (!access.registerFields.prepare(found, names, values)) return false;
+    if (!access.registerFields.prepare(found, fields)) return false;
     const document = found === NO_CELL ? access.writableCell(map.tag, key) : found;
     access.registerFields.write(document);
     if (access.replica.containers.live(document) > names.length) this.#removeOtherFields(key, names);
@@ -330,11 +334,11 @@ export class Collection<T extends object = AnyDocument, Input = never> {
    * otherwise nothing is written. Errors: those of `set`.
    */
   update(id: string, changes: Partial<T>, options: ExpiryOptions = NO_OPTIONS): boolean {
-    return this.#update(this.#keyOf(id), changes, options);
+    return this.#update(this.#keyOf(id), WrittenFields.of(checkDocument(changes)), options);
   }
 
   /** @internal `update` by the document's key. Errors: as `setForClient`. */
-  updateForClient(key: string, changes: Partial<T>, options: ExpiryOptions): boolean {
+  updateForClient(key: string, changes: WrittenFields, options: ExpiryOptions): boolean {
     return this.#update(this.#checkKey(key), changes, options, 'client');
   }
 
@@ -342,39 +346,38 @@ export class Collection<T extends object = AnyDocument, Input = never> {
    * @param writer `take` accepts a document that already violates the schema in other fields, because such a document
    *   would otherwise block its queue
    */
-  #update(key: string, changes: Partial<T>, options: ExpiryOptions, writer?: 'client' | 'take'): boolean {
+  #update(key: string, changes: WrittenFields, options: ExpiryOptions, writer?: 'client' | 'take'): boolean {
     const { documents } = this.#catalog;
     // The handle keeps the cell, so the key is looked up once.
     const handle = new MapHandle(this.#access, key);
     const document = documents.ifLive(MapHandle.cellOf(handle));
     if (writer === 'client') checkWriteSize(this.#access, document, changes, /* isUpdate */ true);
-    let fields = changedFieldsOf(changes);
+    checkChanges(changes);
     const requested = requestedExpiry(this.#access, options);
     if (document === NO_CELL) {
       // Invalid values are an error even if the document does not exist.
-      checkValues(fields);
+      checkValues(changes);
       return false;
     }
     const schema = this.#schema;
     const mayStayInvalid = writer === 'take' || undefined;
-    const valid =
-      schema === undefined ? changes : validateChanges(schema, key, documents.read(document), changes, mayStayInvalid);
-    if (schema !== undefined) fields = withoutUndefined(valid);
+    const fields =
+      schema === undefined
+        ? changes
+        : WrittenFields.of(
+            validateChanges(schema, key, documents.read(document), changes.object as Partial<T>, mayStayInvalid),
+          );
     const { ttl, unique } = this.#catalog.policyOf(this.name);
     if (unique !== undefined)
-      checkUnique(this.#catalog, unique, { collection: this.name, key, fields: valid, keepsOthers: true });
+      checkUnique(this.#catalog, unique, { collection: this.name, key, fields: fields.object, keepsOthers: true });
     const write = (): void => {
       const sizeBefore = handle.size();
-      handle.assign(fields);
-      // `fields` is a copy if any field is undefined.
-      if (fields !== valid)
-        MapHandle.deleteAll(
-          handle,
-          Object.keys(valid).filter((field) => valid[field as keyof T] === undefined),
-        );
+      MapHandle.assignFields(handle, fields);
+      if (fields.removed.length > 0) MapHandle.deleteAll(handle, fields.removed);
       // Check the limit only if the document grows. Merges and direct writes to its map can exceed the limit, and the
       // document must still be open to `update` and `take`.
-      if (handle.size() > sizeBefore) checkFieldCount(handle.size());
+      const size = handle.size();
+      if (size > sizeBefore) checkFieldCount(size);
     };
     const time = requested ?? this.#expiryToRewrite(key, ttl);
     if (time === undefined) this.#access.guard.atomically(write);
@@ -589,7 +592,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     if (typeof atLeastOnce !== 'boolean') throw wrongArgument('atLeastOnce must be true or false', atLeastOnce);
     if (checked.limit !== Number.POSITIVE_INFINITY)
       throw new MerganserError('BAD_ARGUMENT', 'take returns one document and has no limit');
-    if (set !== undefined) checkValues(changedFieldsOf(set));
+    if (set !== undefined) checkValues(checkChanges(WrittenFields.of(checkDocument(set))));
     else if ('set' in options)
       throw wrongArgument('set must have fields; to delete the document, omit the option', set);
     return { collection: this.name, query: checked, atLeastOnce, waiter };
@@ -601,17 +604,19 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     const document = chooseToTake(this.#access, taking, candidates);
     if (document === NO_CELL) return undefined;
     const keepsOtherFields = true;
-    if (taking.isClient === true && set !== undefined) checkWriteSize(this.#access, document, set, keepsOtherFields);
+    const changes = set && WrittenFields.of(set);
+    if (taking.isClient === true && changes !== undefined)
+      checkWriteSize(this.#access, document, changes, keepsOtherFields);
     return this.#access.guard.atomically(() => {
       const key = this.#catalog.documents.keyOf(document);
       const id = key.slice(this.#prefix.length);
       this.#catalog.homes.noteTaken(key);
-      if (set === undefined) {
+      if (changes === undefined) {
         const entry = this.#readEntry(document, form);
         this.delete(id);
         return entry;
       }
-      this.#update(this.#keyOf(id), set, NO_OPTIONS, 'take');
+      this.#update(this.#keyOf(id), changes, NO_OPTIONS, 'take');
       if (this.#catalog.documents.matches(document, taking.query.filters))
         throw new MerganserError(
           'BAD_ARGUMENT',

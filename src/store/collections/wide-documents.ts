@@ -28,6 +28,7 @@ import { map } from '../../crdt/containers/map.js';
 import { register, shownBytes } from '../../crdt/register/register.js';
 import type { Access } from '../access.js';
 import { LIVE, NO_CELL } from '../cells/cells.js';
+import type { WrittenFields } from '../elements/written-fields.js';
 import { MapHandle } from '../handles/map.js';
 import { SnapshotView } from '../snapshots/snapshot-view.js';
 import type { Fields } from './document-cache.js';
@@ -59,7 +60,7 @@ function widthOf({ replica: { containers, rows } }: Access, document: number): n
  * @param document NO_CELL if it does not exist
  * @param isUpdate true if only `fields` change; false if they replace the whole document
  */
-export function checkWriteSize(access: Access, document: number, fields: object, isUpdate: boolean): void {
+export function checkWriteSize(access: Access, document: number, fields: WrittenFields, isUpdate: boolean): void {
   if (document === NO_CELL) return;
   const { cells, containers } = access.replica;
   const width = widthOf(access, document);
@@ -68,7 +69,7 @@ export function checkWriteSize(access: Access, document: number, fields: object,
   // Replacing the document touches all its old content. An update touches only the fields that it names.
   let changes = isUpdate ? 0 : width;
   // Add the sets that the write overwrites. `liveFields` returns several cells if regions gave a field different types.
-  for (const [name, value] of Object.entries(fields))
+  for (const [name, value] of Object.entries(fields.object))
     for (const field of access.liveFields(document, name)) {
       const oldSetSize = containers.live(field);
       if (oldSetSize === 0 || changes > MAX_DOCUMENT_CHANGES) continue;

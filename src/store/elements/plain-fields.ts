@@ -51,6 +51,7 @@ import { CONTESTED, LIVE, META, NO_CELL } from '../cells/cells.js';
 import { type ChildName, childName } from '../cells/child-name.js';
 import type { Replica } from '../replica.js';
 import type { WriteGuard } from '../writes/write-guard.js';
+import type { WrittenFields } from './written-fields.js';
 import type { Access } from './cell-writes.js';
 
 const REGISTER = register.tag;
@@ -117,7 +118,8 @@ export class PlainFields {
    * may set next.
    * @param mapCell the cell of the map
    */
-  overwrite(mapCell: number, names: readonly string[], values: readonly unknown[]): boolean {
+  overwrite(mapCell: number, fields: WrittenFields): boolean {
+    const { names } = fields;
     const count = names.length;
     const { cells, overlay } = this.#replica;
     // An `overlay` holds received writes that are not merged yet, so the records could be out of date.
@@ -137,7 +139,7 @@ export class PlainFields {
     // `#markUnchanged` assumes that the timestamp ends in word 1. Timestamps count from the start of 2020, so only a
     // clock that is years behind produces one that fits into word 0.
     if (TIME.length <= 4) return false;
-    if (!this.#encode(values, TIME.length)) return false;
+    if (!this.#encode(fields.values, TIME.length)) return false;
     if (!this.#markUnchanged(count, TIME.length)) return false;
     this.#overwriteChanged(count);
     return true;

@@ -21,8 +21,9 @@ import type { Replica } from '../replica.js';
 import type { WriteGuard } from '../writes/write-guard.js';
 import { isLargeValue } from '../writes/large-items.js';
 import { type Access, assignEncoded } from './cell-writes.js';
+import type { WrittenFields } from './written-fields.js';
 import { NOT_WRITTEN, writeShortPrimitive } from '../../base/encoded-primitive.js';
-import { SMALL_KEY_BYTES } from '../../base/limits.js';
+import { SMALL_KEY_BYTES, SMALL_VALUE_BYTES } from '../../base/limits.js';
 import { isSameBytes, nameOf } from '../../crdt/row/names.js';
 import type { RowReader } from '../../crdt/row/row-reader.js';
 import { editRow, takesRow } from '../rows/row-writes.js';
@@ -68,17 +69,15 @@ export class RegisterFields {
    * Errors: BAD_VALUE, VALUE_TOO_LARGE, BAD_ARGUMENT, KEY_TOO_LONG, OUT_OF_MEMORY. Also throws if the store refuses all
    * writes, for example because the node is stopping.
    * @param mapCell the cell of the map, or NO_CELL if it must be created
-   * @param values the value of each field, at the index of its name. They are replaced by storable ones
    */
-  prepare(mapCell: number, names: readonly string[], values: unknown[]): boolean {
+  prepare(mapCell: number, fields: WrittenFields): boolean {
+    const { names } = fields;
     const replica = this.#replica;
     const { cells, slots } = replica;
     if (replica.overlay !== undefined || cells.room < names.length + OTHER_CELLS) return false;
 
-    // Convert objects first. One can have a getter that writes to the store, which would overwrite `#fields` and
-    // `#encoded` while they are in use.
-    for (let i = 0; i < names.length; i++)
-      if (typeof values[i] === 'object') values[i] = toStorable(values[i], names[i]);
+    // A getter that writes to the store would overwrite `#fields` and `#encoded` while they are in use.
+    fields.encodeObjects();
     this.#guard.checkWritable();
     const isFolded = replica.rows.isFolded(mapCell);
     if (!this.#findCells(isFolded ? NO_CELL : mapCell, names)) return false;
@@ -95,14 +94,7 @@ export class RegisterFields {
       const { view } = encoded;
       view.setUint32(field.start, timeLow, true);
       view.setUint32(field.start + 4, timeHigh, true);
-      const end = writeShortPrimitive(view, valueStart, values[i]);
-      // Gives back the unused room.
-      encoded.extend((end === NOT_WRITTEN ? valueStart : end) - encoded.length);
-      if (end === NOT_WRITTEN) {
-        const value = toStorable(values[i], names[i]);
-        if (isLargeValue(value)) return false;
-        writeValue(encoded, value);
-      }
+      if (!this.#encodeValue(fields, i, valueStart)) return false;
       const isUnchanged =
         field.cell !== NO_CELL &&
         registers.showsEncoded(slots, cells.head(field.cell), encoded.buffer, valueStart, encoded.length);
@@ -111,6 +103,19 @@ export class RegisterFields {
       if (!isUnchanged && !isFolded) this.#guard.checkMemory();
     }
     if (isFolded && this.#compareWithRow(mapCell)) this.#guard.checkMemory();
+    return true;
+  }
+
+  /** Writes a value from `start` on, and gives back the unused room. Returns false if the value is large. */
+  #encodeValue(fields: WrittenFields, index: number, start: number): boolean {
+    const encoded = this.#encoded;
+    const end = fields.isEncoded ? NOT_WRITTEN : writeShortPrimitive(encoded.view, start, fields.values[index]);
+    encoded.extend((end === NOT_WRITTEN ? start : end) - encoded.length);
+    if (end !== NOT_WRITTEN) return true;
+    if (fields.isEncoded) return fields.copyValue(index, encoded, SMALL_VALUE_BYTES);
+    const value = toStorable(fields.values[index], fields.names[index]);
+    if (isLargeValue(value)) return false;
+    writeValue(encoded, value);
     return true;
   }
 

@@ -15,7 +15,7 @@
  *   `expiring`         runs a write, and gives the key the expiry in `options`
  */
 import { type NoOptions, refuseOptions } from '../../base/known-options.js';
-import { checkArray, describeValue, isPlainObject, withoutUndefined, wrongArgument } from '../../base/argument.js';
+import { checkArray, describeValue, isPlainObject, wrongArgument } from '../../base/argument.js';
 import { checkElement, checkField } from '../../base/element.js';
 import { isSteps, ITEMS_PER_STEP } from '../../base/steps.js';
 import { compareUtf16 } from '../../base/text-order.js';
@@ -33,6 +33,7 @@ import { type Access, checkCount } from '../access.js';
 import { CONTESTED, NO_CELL } from '../cells/cells.js';
 import { type ExpiryOptions, checkExpiryTime, NEVER, timeAfter } from '../../base/expiry-time.js';
 import { expireIfLive, expiryTime } from '../expiry/key-expiry.js';
+import { WrittenFields } from '../elements/written-fields.js';
 import { ContainerHandle } from './container.js';
 import { admitValue } from '../writes/large-items.js';
 import { withHiddenCounter } from '../elements/hidden-counter.js';
@@ -315,25 +316,33 @@ export class MapHandle extends ContainerHandle {
    */
   assign(fields: Readonly<Record<string, unknown>>, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.assign(fields));
-    const defined = isPlainObject(fields) ? withoutUndefined(fields) : fields;
-    const from = this.access.replica.vv.get(this.access.replica.self);
-    if (!this.#tryAssignRegisters(defined))
-      this.#applyAtomically(Array.from(entriesOf(defined), ([field, value]) => this.#prepareChange(field, value)));
-    else if (this.access.registerFields.writesAll) return;
-    this.access.ids?.order.keepUnchanged(this.key, defined, from);
+    if (isPlainObject(fields) && !EncodedValue.is(fields)) this.#assignFields(WrittenFields.of(fields));
+    else this.#assignEach(entriesOf(fields));
   }
 
-  /** The fast path of `assign`, for register fields only. Returns false if the general path is needed. */
-  #tryAssignRegisters(fields: Readonly<Record<string, unknown>>): boolean {
-    const { registerFields } = this.access;
-    const mapCell = this.readableCell();
-    if (!isPlainObject(fields) || EncodedValue.is(fields)) return false;
-    const names = Object.keys(fields);
-    const values = names.map((name) => fields[name]);
-    // `prepare` validates the values and buffers them for `write`.
-    if (!registerFields.prepare(mapCell, names, values)) return false;
-    if (names.length > 0) registerFields.write(mapCell === NO_CELL ? this.writableCell() : mapCell);
-    return true;
+  /** @internal `assign` for the fields of a document. It leaves their `removed` ones alone. */
+  static assignFields(handle: MapHandle, fields: WrittenFields): void {
+    handle.#assignFields(fields);
+  }
+
+  #assignFields(fields: WrittenFields): void {
+    const { ids, registerFields, replica } = this.access;
+    const { names } = fields;
+    const from = replica.vv.get(replica.self);
+    const cell = this.readableCell();
+    if (!registerFields.prepare(cell, fields))
+      return this.#assignEach(names.map((name) => [name, fields.object[name]]));
+    if (names.length > 0) registerFields.write(cell === NO_CELL ? this.writableCell() : cell);
+    if (!registerFields.writesAll) ids?.order.keepUnchanged(this.key, names, from);
+  }
+
+  /** The general path of `assign`, for fields of any type. */
+  #assignEach(entries: Iterable<readonly [string, unknown]>): void {
+    const { ids, replica } = this.access;
+    const from = replica.vv.get(replica.self);
+    const names: string[] = [];
+    this.#applyAtomically(Array.from(entries, ([name, value]) => (names.push(name), this.#prepareChange(name, value))));
+    ids?.order.keepUnchanged(this.key, names, from);
   }
 
   /** Applies all changes or none. The map keeps its expiry. */

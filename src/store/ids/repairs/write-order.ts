@@ -3,8 +3,6 @@
  * (trail.ts), and those of its overwrites after a move.
  */
 import { STALE_VERSIONS } from '../../../base/protocol-version.js';
-import { fieldsOf } from '../../../base/encoded-items.js';
-import { EncodedValue } from '../../../base/encoded-value.js';
 import type { Access } from '../../access.js';
 import { executionAt, nameOfActor, storedPlaces } from './executions.js';
 import type { Records } from '../duplicates/records.js';
@@ -58,11 +56,10 @@ export class WriteOrder {
    * not received could take them: while a member is unlinked, and in a write that may have a twin.
    * @param from this node's dot before the write
    */
-  keepUnchanged(key: string, fields: Readonly<Record<string, unknown>>, from: number): void {
+  keepUnchanged(key: string, names: readonly string[], from: number): void {
     const { effects, replica } = this.#access;
     const mayHaveTwin = this.isInDoubt || effects !== undefined;
     if (mayHaveTwin ? !this.hasOtherNodes : replica.cluster.isLinkedToAll()) return;
-    const names = EncodedValue.is(fields) ? Array.from(fieldsOf(fields) ?? [], ([name]) => name) : Object.keys(fields);
     renewFields(this.#access, key, names, from);
   }
 

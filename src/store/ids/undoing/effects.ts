@@ -59,6 +59,6 @@ export class Effects {
 /** What the data types need of write-ids.ts, which imports them. */
 export interface IdHooks {
   readonly hasDuplicates: boolean;
-  readonly order: { keepUnchanged(key: string, fields: Readonly<Record<string, unknown>>, from: number): void };
+  readonly order: { keepUnchanged(key: string, names: readonly string[], from: number): void };
   noteRemoval(kind: 'take' | 'conversion', key: string, field?: string): void;
 }
