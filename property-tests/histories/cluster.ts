@@ -33,7 +33,7 @@ export interface Outcome {
 
 const ignore = (): void => undefined;
 
-class Node {
+export class Node {
   readonly name: string;
   readonly inLab: LabNode;
   readonly sessions: ClientSessions;
@@ -69,7 +69,7 @@ function assertNever(error: unknown): never {
 }
 
 /** Numbers its writes, and connects, as the SDK does. */
-class Client {
+export class Client {
   node!: Node;
   readonly unanswered: (readonly [Write, attempt: number])[] = [];
   readonly #id: string;
