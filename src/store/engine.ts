@@ -44,7 +44,6 @@ import { ReservedLog } from './handles/log.js';
 import { MapHandle } from './handles/map.js';
 import { movedSharesName, noteMovedShare, type PreviousCopy } from './handles/moved-shares.js';
 import { Presence } from './handles/presence.js';
-import { OwnRegister } from './handles/own-register.js';
 import { Register } from './handles/register.js';
 import { SessionSums } from './handles/session-sums.js';
 import { counterOfSums } from './counters/session-entries.js';
@@ -190,11 +189,6 @@ export class Engine extends Store {
   /** A register under a reserved name. */
   reservedRegister<T = unknown>(name: string): Register<T> {
     return new Register<T>(this.#access, RESERVED + name);
-  }
-
-  /** Like `reservedRegister`, for one that is written often, and rarely by other nodes. */
-  ownRegister<T extends object>(name: string): OwnRegister<T> {
-    return new OwnRegister<T>(this.#access, RESERVED + name);
   }
 
   /** A map under a reserved name. */

@@ -1,16 +1,11 @@
-/** The places that the operation of a client overwrites or removes (store/ids/repairs/write-order.ts). */
+/** The places that the operation of a client overwrites or removes (store/ids/sessions/session-order.ts). */
 import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
 import { transactionOf } from '../../protocol/transaction.js';
 import type { Engine } from '../../store/engine.js';
-import type { Place } from '../../store/ids/repairs/versions.js';
+import type { Addressed } from '../../store/ids/sessions/session-order.js';
 import { namesOfChanges } from './collections.js';
 import { type Address, kindOfWrite } from './write-kinds.js';
-
-export interface Addressed {
-  readonly place: Place;
-  readonly isRemoval: boolean;
-}
 
 /** The names of each place within the key. */
 const NAMES: Readonly<Record<Address, (operation: Operation) => string[][]>> = {

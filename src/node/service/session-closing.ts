@@ -1,7 +1,7 @@
 /**
  * Ends client sessions that have the option `exactlyOnce`. While such a session is open, each counter keeps the
  * session's increments as a separate sum (store/handles/session-sums.ts). The session also has a *record*: a replicated
- * register with its progress, which `ClientSession` calls its window (result-window.ts).
+ * register with its progress, which `ClientSession` calls its window (store/ids/sessions/).
  *
  * When the session ends, one node must transfer each sum into its own part of that counter. This must happen exactly
  * once, and after the last write of the session:

@@ -3,13 +3,12 @@
  * and removes the client's shares when the client ends. A share is the part of a gauge or presence that one client has
  * contributed.
  *
- * The *result window* (result-window.ts) is the replicated record of a session: how many of its writes are done, and
- * which failed. The store keeps the window in a register that clients cannot see. This object is its working copy:
- * `refresh` loads the window, and `save` writes it. The window changes in the same turn of the event loop as the
- * writes, so both replicate together: a node that shows a write also knows that the write is done.
+ * The *window* is the replicated record of a session (store/ids/sessions/): how many of its writes are done, and which
+ * failed. This object is its working copy: `refresh` loads the window, and `save` writes it. The window changes in the
+ * same turn of the event loop as the writes, so a node that shows a write also knows that the write is done.
  *
  * Example: a client has sent the writes 1 to 3, and its node crashes before it answers. Another node has received the
- * first two, together with the result window "2 are done". The client continues there and repeats only write 3.
+ * first two, together with the window "2 are done". The client continues there and repeats only write 3.
  *
  * The client owns its shares, and sends them again after each reconnect. This node holds a copy, which outlasts this
  * process by the grace period, and counts once beside the copies of other nodes (store/handles/gauge-ledger.ts).
@@ -23,7 +22,8 @@ import { ERRORS, isErrorCode, MerganserError } from '../../base/error.js';
 import type { Share } from '../../store/data-type.js';
 import type { Counter } from '../../store/handles/counter.js';
 import type { PreviousCopy } from '../../store/handles/moved-shares.js';
-import type { OwnRegister } from '../../store/handles/own-register.js';
+import type { SessionRecord } from '../../store/ids/sessions/session-record.js';
+import { SESSION_PREFIX, type StoredSession } from '../../store/ids/sessions/stored-session.js';
 import type { Engine } from '../../store/engine.js';
 import type { FailedRun } from '../../protocol/answer.js';
 import { Op } from '../../protocol/methods.js';
@@ -32,9 +32,7 @@ import type { Operation } from '../../protocol/operands.js';
 import type { Permissions } from '../access/permissions.js';
 import { FailureRuns } from './failure-runs.js';
 import type { Target } from './target.js';
-import { type ResultWindow, SESSION_PREFIX } from './result-window.js';
 import type { ShareRemoval } from './share-removal.js';
-import { SessionOrder } from './session-order.js';
 import { Shares } from './shares.js';
 import { ClientSnapshots } from './snapshots.js';
 import { WriteResults } from './write-results.js';
@@ -71,7 +69,6 @@ const FULL_SAVE_MS = 1000;
 export class ClientSession {
   readonly id: string;
   readonly #context: SessionContext;
-  readonly #window: OwnRegister<ResultWindow>;
   readonly #shares: Shares;
   readonly #shareOwner: { id: string; sequence: number; restoredAt: number | undefined };
   /** The error codes of failed writes, kept until the client acknowledges them. */
@@ -82,7 +79,7 @@ export class ClientSession {
    */
   readonly results: WriteResults;
   readonly snapshots: ClientSnapshots;
-  readonly order: SessionOrder;
+  readonly record: SessionRecord;
   /** Undefined while the client is not connected to this process. */
   connection: SessionConnection | undefined;
   /** Why the last connection was closed, if the client could not receive the reason. The next connection reports it. */
@@ -111,13 +108,7 @@ export class ClientSession {
   firstDot: number | undefined;
   /** The node from which the client last came, if it was another process. */
   formerNode: string | undefined;
-  /** As in the window. It ends with `refresh`, which adopts the progress of other nodes. */
-  #firstOriginal: number | undefined;
-  /** Whether the last saved window has another `firstOriginal`. */
-  #hasNewRange = false;
-  /** As in the last saved window. */
-  #wasInDoubt = false;
-  #moving: ResultWindow['moving'];
+  #moving: StoredSession['moving'];
 
   constructor(context: SessionContext, id: string) {
     this.id = id;
@@ -125,10 +116,9 @@ export class ClientSession {
     this.#context = context;
     this.snapshots = new ClientSnapshots(context.store, context.timers, context.process);
     this.results = new WriteResults(context.store, id, context.process);
-    this.order = new SessionOrder(context.store, id);
+    this.record = context.store.ids.recordOf(id);
     this.#shares = new Shares(context.removal, id);
     this.#shareOwner = { id, sequence: 0, restoredAt: undefined };
-    this.#window = context.store.ownRegister<ResultWindow>(SESSION_PREFIX + id);
     this.refresh();
     if (!this.isStored) this.firstDot = context.store.dot + 1;
   }
@@ -136,7 +126,7 @@ export class ClientSession {
   /** Records that another process (`node@incarnation`) may have executed writes of the session. */
   noteMove(from: string): void {
     this.firstDot = undefined;
-    this.order.noteMove();
+    this.record.order.noteMove();
     if (from !== this.#context.process && !this.isStored) this.#context.store.frontier.noteStranger();
     if (from !== this.#context.process) this.formerNode = from.slice(0, from.lastIndexOf('@'));
   }
@@ -147,8 +137,8 @@ export class ClientSession {
    */
   refresh(): boolean {
     let hasOtherWriter = false;
-    this.#setFirstOriginal(undefined);
-    for (const window of this.#window.values()) {
+    this.#plainSavedAt = 0;
+    for (const window of this.record.resume()) {
       const { region, process, done, acked, failures, results = [], owner = '', sums, moving } = window;
       this.isStored = true;
       // Only the window of a session with `exactlyOnce` has the field `sums`, which is 'open' or 'closed'.
@@ -159,7 +149,6 @@ export class ClientSession {
       if (region !== this.#context.region) this.doneElsewhere = Math.max(this.doneElsewhere, done);
       this.failures.join(failures);
       this.results.join(results);
-      if (window.inDoubt === true) this.order.beginDoubt();
       if (process === this.#context.process) continue;
       hasOtherWriter = true;
       this.firstDot = undefined;
@@ -167,32 +156,6 @@ export class ClientSession {
     }
     this.#forgetAcknowledged();
     return hasOtherWriter;
-  }
-
-  /** Call it before executing a write that the client sends for the first time. */
-  noteOriginal(number: number): void {
-    if (this.#firstOriginal === undefined) this.#setFirstOriginal(number);
-  }
-
-  #setFirstOriginal(number: number | undefined): void {
-    this.#firstOriginal = number;
-    this.#hasNewRange = true;
-    this.#plainSavedAt = 0;
-  }
-
-  /** Keeps the ranges of originals that the stored windows name, except the open range of this process. */
-  #keepOriginals(): void {
-    const { store, process } = this.#context;
-    for (const window of this.#window.values())
-      if (window.process !== process || window.firstOriginal !== this.#firstOriginal)
-        store.ids.keepOriginals(this.id, window);
-  }
-
-  /** Keeps the trails of the stored windows, except the one that `order` continues. */
-  #keepTrails(): void {
-    const { store, process } = this.#context;
-    for (const window of this.#window.values())
-      if (window.process !== process || this.expiresAt === 0) store.ids.order.keepTrail(this.id, window);
   }
 
   /** Remembers why a connection was closed, because the client could not receive the reason. */
@@ -259,8 +222,8 @@ export class ClientSession {
    */
   get isOpen(): boolean {
     if (!this.isExactlyOnce || !this.isStored) return true;
-    if (this.#plainSavedAt !== 0 && this.#window.isUnchanged) return true;
-    return this.#window.values().some(({ sums }) => sums === 'open');
+    if (this.#plainSavedAt !== 0 && this.record.isUnchanged) return true;
+    return this.record.versions().some(({ sums }) => sums === 'open');
   }
 
   /** Errors: SESSION_EXPIRED. */
@@ -273,8 +236,8 @@ export class ClientSession {
    * @param number a write that this process has not completed
    */
   hasMoved(number: number): boolean {
-    if (number > this.done && this.#window.isUnchanged) return false;
-    const windows = this.#window.values();
+    if (number > this.done && this.record.isUnchanged) return false;
+    const windows = this.record.versions();
     // If a window was stored and is gone, another node has deleted it.
     return windows.length === 0 ? this.isStored : windows.some(({ done }) => done >= number);
   }
@@ -286,7 +249,7 @@ export class ClientSession {
    */
   checkNotMoved(number: number): void {
     if (!this.hasMoved(number)) return;
-    const isDeleted = this.#window.values().length === 0;
+    const isDeleted = this.record.versions().length === 0;
     // Clear `isStored`, so that a returning client gets a new window. A session with `exactlyOnce` must stay closed, so
     // it keeps `isStored`, which makes `isOpen` false.
     if (isDeleted && !this.isExactlyOnce) this.isStored = false;
@@ -295,7 +258,7 @@ export class ClientSession {
 
   /** Whether the latest version of the window comes from this process. */
   get isOwn(): boolean {
-    return this.#window.get()?.process === this.#context.process;
+    return this.record.versions()[0]?.process === this.#context.process;
   }
 
   /** Whether this process has closed the session, and is responsible for its sums (session-closing.ts). */
@@ -314,35 +277,22 @@ export class ClientSession {
    * @param state stored only for a session with `exactlyOnce`; see `isOpen`
    */
   save(state: 'open' | 'closed' = 'open'): void {
-    const { region, process, newExpiry, store } = this.#context;
-    const { dot } = store;
-    this.order.prepareSave(this.done);
-    const { trail, ...restOfTrail } = this.order.shortenTrail(this.done);
-    const failures = this.failures.toRuns();
+    const { region, process, newExpiry } = this.#context;
     const results = this.results.list();
     const until = newExpiry();
-    if (this.#hasNewRange || !this.#window.isUnchanged) this.#keepOriginals();
-    if (!this.#window.isUnchanged) this.#keepTrails();
-    this.#window.write(
-      { done: this.done, acked: this.#acked, ...(trail !== undefined && { trail }) },
-      {
-        region,
-        process,
-        failures,
-        until,
-        ...(this.#firstOriginal !== undefined && { firstOriginal: this.#firstOriginal }),
-        ...restOfTrail,
-        ...(this.order.isInDoubt && { inDoubt: true as const }),
-        ...(results.length > 0 && { results }),
-        ...(this.#owner !== '' && { owner: this.#owner }),
-        ...(this.isExactlyOnce && { sums: state }),
-        ...(this.#moving !== undefined && { moving: this.#moving }),
-      },
-    );
-    this.order.noteSaved(dot);
-    this.#wasInDoubt = this.order.isInDoubt;
+    this.record.save({
+      done: this.done,
+      acked: this.#acked,
+      region,
+      process,
+      failures: this.failures.toRuns(),
+      until,
+      ...(results.length > 0 && { results }),
+      ...(this.#owner !== '' && { owner: this.#owner }),
+      ...(this.isExactlyOnce && { sums: state }),
+      ...(this.#moving !== undefined && { moving: this.#moving }),
+    });
     this.expiresAt = until;
-    this.#hasNewRange = false;
     this.isStored = true;
     this.results.deleteReceivedParts();
     this.#plainSavedAt = state === 'open' && this.#hasNoOutcomes() ? Date.now() : 0;
@@ -351,11 +301,7 @@ export class ClientSession {
   /** Like `save`, after writes. It is much faster if they have left no errors and no results. */
   saveProgress(): void {
     const isRestCurrent = this.#hasNoOutcomes() && Math.abs(Date.now() - this.#plainSavedAt) < FULL_SAVE_MS;
-    const { dot } = this.#context.store;
-    const trail = this.order.prepareSave(this.done);
-    const progress = trail === undefined ? [this.done, this.#acked] : [this.done, this.#acked, trail];
-    if (!isRestCurrent || this.order.isInDoubt !== this.#wasInDoubt || !this.#window.rewrite(progress)) this.save();
-    this.order.noteSaved(dot);
+    if (!isRestCurrent || !this.record.saveProgress(this.done, this.#acked)) this.save();
   }
 
   #hasNoOutcomes(): boolean {
@@ -374,17 +320,15 @@ export class ClientSession {
 
   /** Deletes the window after the retention time. If another process has written it since, that process deletes it. */
   deleteOwnWindow(): void {
-    this.#setFirstOriginal(undefined);
+    this.record.endOriginals();
     this.#deleteWindowIf((window) => window.process === this.#context.process);
   }
 
   /** Deletes the window and its stored results, if all concurrent versions meet the condition. */
-  #deleteWindowIf(condition: (window: ResultWindow) => boolean, isClosed = false): void {
-    const windows = this.#window.values();
+  #deleteWindowIf(condition: (window: StoredSession) => boolean, isClosed = false): void {
+    const windows = this.record.versions();
     if (windows.length === 0 || !windows.every(condition)) return;
-    this.#keepOriginals();
-    for (const window of windows) this.#context.store.ids.order.keepTrail(this.id, window, isClosed);
-    this.#window.delete();
+    this.record.delete(this.#context.process, isClosed);
     this.results.forget(this.done);
     this.results.deleteReceivedParts();
   }
@@ -434,7 +378,7 @@ export class ClientSession {
 
   /** Whether no other copy has reported since `announceMove` that it has all shares. */
   get hasMovingShares(): boolean {
-    return this.#window.values().some(({ moving }) => moving !== undefined);
+    return this.record.versions().some(({ moving }) => moving !== undefined);
   }
 
   /**

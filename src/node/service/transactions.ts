@@ -182,7 +182,7 @@ class Transaction {
         throw new MerganserError('NOT_FOUND', `the document ${describeValue(target.key)} does not exist`);
       const result = beginWrite(store, target, operation, perform);
       const outcome = isSteps(result) ? finish(result as Steps<unknown>) : result;
-      if (outcome === false && isUpdate) store.ids.order.missedUpdates++;
+      if (outcome === false && isUpdate) store.ids.order.noteMissedUpdate();
       if (outcome === false && isOuter && reportsExistence(operation.code)) (this.#missed ??= []).push(i);
       if (store.uniqueLookups > maxLookups)
         throw new MerganserError(

@@ -16,11 +16,11 @@ import { Duplicates } from './duplicates/duplicates.js';
 import type { Effect } from './undoing/effects.js';
 import type { StoredExecution } from './repairs/executions.js';
 import { Once } from './duplicates/once.js';
-import type { Originals } from './duplicates/originals.js';
 import { type IdLimits, RecordCleanup } from './duplicates/record-cleanup.js';
 import { KINDS } from './duplicates/record-kinds.js';
 import { Records } from './duplicates/records.js';
 import { StaleVersions } from './repairs/stale-versions.js';
+import { SessionRecord } from './sessions/session-record.js';
 import { TakeBack } from './undoing/take-back.js';
 import { Takes, type Removal } from './undoing/takes.js';
 import { WriteOrder } from './repairs/write-order.js';
@@ -101,9 +101,9 @@ export class WriteIds {
     this.#access.effects?.tieTo(key);
   }
 
-  /** Call it before replacing the record of a session, which may be the only proof that a repetition is a duplicate. */
-  keepOriginals(session: string, { firstOriginal = Infinity, done, failures }: Originals): void {
-    if (firstOriginal <= done) this.#records.write('originals', session, { firstOriginal, done, failures });
+  /** Keep the result for as long as this process serves the session, because it continues its own trail. */
+  recordOf(session: string): SessionRecord {
+    return new SessionRecord(this.#access, this.#records, this.order, session);
   }
 
   /** Call it before a number is removed, if its amount lives on elsewhere. Without a field, it covers a whole map. */

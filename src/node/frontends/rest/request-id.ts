@@ -126,12 +126,7 @@ export class RequestId {
 
   /** Runs one step of the request, which another node may execute too. */
   run<T>(step: () => T): T {
-    this.#store.ids.order.isInDoubt = true;
-    try {
-      return step();
-    } finally {
-      this.#store.ids.order.isInDoubt = false;
-    }
+    return this.#store.ids.order.runInDoubt(step);
   }
 
   /** Records any other write. */

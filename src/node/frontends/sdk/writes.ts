@@ -35,6 +35,7 @@ import type { Operation } from '../../../protocol/operands.js';
 import { awaitsAnotherNode } from '../../../protocol/request.js';
 import { reportsExistence } from '../../../protocol/transaction.js';
 import type { Permissions } from '../../access/permissions.js';
+import { addressedBy } from '../../service/addressed-places.js';
 import { canBeTakenBack, kindOfWrite, mayOverwrite } from '../../service/write-kinds.js';
 import { declaresExistingPolicy, takeDocument } from '../../service/collections.js';
 import { performWrite } from '../../service/operations.js';
@@ -137,8 +138,8 @@ export class ClientWrites implements Caller<unknown> {
     // The session must have room for the error of this write, if there is one.
     if (session.failures.isFull) throw new MerganserError('QUEUE_FULL', 'too many unacknowledged refused writes');
     this.#once = once;
-    if (session.order.hasMoved) this.#noteWriteAfterMove(number);
-    if (once === undefined && canBeTakenBack(operation.code)) session.noteOriginal(number);
+    session.record.order.noteWrite(number, session.done, once);
+    if (once === undefined && canBeTakenBack(operation.code)) session.record.noteOriginal(number);
     try {
       // Create the session's record before the write. If the creation failed after the write, a retry would execute the
       // write twice.
@@ -160,15 +161,8 @@ export class ClientWrites implements Caller<unknown> {
     }
   }
 
-  /** The former node may have the writes that this one skips, and those that the client sends again. */
-  #noteWriteAfterMove(number: number): void {
-    const { done, order } = this.session;
-    if (number > done + 1 || this.#once !== undefined) order.beginDoubt();
-    order.hasMoved = typeof this.#once === 'number';
-  }
-
   #beginOverwrite(number: number, operation: Operation): void {
-    const { order } = this.session;
+    const { order } = this.session.record;
     order.beginOverwrite(number, typeof this.#once === 'object');
     // Keep a copy, because the decoder reuses the operation.
     if (order.isInDoubt) this.#overwrite = { ...operation };
@@ -177,7 +171,7 @@ export class ClientWrites implements Caller<unknown> {
   /** Call it before a write continues after a pause, in which other clients have written. */
   #resume(number: number, code: number): void {
     this.session.checkNotMoved(number);
-    if (mayOverwrite(code)) this.session.order.beginOverwrite(number, typeof this.#once === 'object');
+    if (mayOverwrite(code)) this.session.record.order.beginOverwrite(number, typeof this.#once === 'object');
   }
 
   /**
@@ -208,7 +202,7 @@ export class ClientWrites implements Caller<unknown> {
     const from = this.#firstUnanswered;
     const to = this.#nextNumber - 1;
     this.#firstUnanswered = this.#nextNumber;
-    this.session.order.endSpan(this.session.done);
+    this.session.record.order.endSpan(this.session.done);
     if (this.#hasUnsavedResults) {
       this.#hasUnsavedResults = false;
       this.session.saveProgress();
@@ -332,8 +326,10 @@ export class ClientWrites implements Caller<unknown> {
     if (this.#subscriptions.size > 0) this.#noteWritten(code, key);
     if (result === SKIPPED && typeof this.#once === 'object')
       return this.#refuse(number, { code: DUPLICATE, message: '' });
-    if (this.#overwrite !== undefined && this.session.order.isInDoubt)
-      this.session.order.noteOverwrite(number, key, result === SKIPPED ? undefined : this.#overwrite, this.#once);
+    if (this.#overwrite !== undefined && this.session.record.order.isInDoubt) {
+      const addressed = result === SKIPPED ? [] : addressedBy(this.#service.store, key, this.#overwrite);
+      this.session.record.order.noteOverwrite(number, addressed, this.#once);
+    }
     this.#overwrite = undefined;
     if (code === Op.store.lease || (code === Op.store.transaction && Array.isArray(result)))
       this.#connection.deliverResult(number, this.session.results.keepIfFew(number, result));
@@ -358,7 +354,7 @@ export class ClientWrites implements Caller<unknown> {
   /** Marks a write as done, keeps its error code for a retry, and sends the error. */
   #refuse(number: number, { code, message }: { readonly code: string; readonly message: string }): void {
     this.#overwrite = undefined;
-    this.session.order.endSpan(this.session.done);
+    this.session.record.order.endSpan(this.session.done);
     this.#markDone(number);
     this.session.failures.add(number, code);
     this.#connection.answers.writeFailed(number, code, message);

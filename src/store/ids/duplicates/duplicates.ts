@@ -7,7 +7,8 @@
 import type { Access } from '../../access.js';
 import type { Effect } from '../undoing/effects.js';
 import { HASH_LENGTH } from './id-hash.js';
-import { includesWrite, originalsOf, SESSION_PREFIX } from './originals.js';
+import { includesWrite, originalsOf } from './originals.js';
+import { SESSION_PREFIX } from '../sessions/stored-session.js';
 import { KINDS } from './record-kinds.js';
 import { type IdRecord, RECORD_PREFIX, type Records } from './records.js';
 import type { StaleVersions } from '../repairs/stale-versions.js';

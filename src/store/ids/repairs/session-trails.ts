@@ -1,10 +1,9 @@
 /** The trails of one session (trail.ts) at all nodes that have served it, indexed by dot and by write. */
 import type { Access } from '../../access.js';
-import { Register } from '../../handles/register.js';
 import { actorNamed, type Dots, includes } from './executions.js';
-import { SESSION_PREFIX } from '../duplicates/originals.js';
 import type { IdRecord, Records } from '../duplicates/records.js';
-import { type Span, spansIn, type StoredTrail } from './trail.js';
+import { type StoredTrail, versionsOfSession } from '../sessions/stored-session.js';
+import { type Span, spansIn } from './trail.js';
 import type { Dot } from './versions.js';
 
 export type ActorSpan = Span & Dots;
@@ -34,7 +33,7 @@ export class SessionTrails {
 
   /** Reads the store again. Returns the trails that may be new. */
   refresh(): (readonly ActorSpan[])[] {
-    const windows = new Register<StoredTrail>(this.#access, `\u0000${SESSION_PREFIX}${this.#session}`).values();
+    const windows = versionsOfSession(this.#access, this.#session);
     this.#latest = windows.map((window) => this.#spansOf(window));
     this.#latestSettled = windows.flatMap((window) => this.#settledOf(window));
     const added = [...this.#latest, ...this.#latestSettled.map((span) => [span])];

@@ -19,18 +19,6 @@ export interface Span {
   readonly hasMissed: boolean;
 }
 
-/** As the record of a session, or a record of the kind `trail`, has it. */
-export interface StoredTrail {
-  readonly trail?: Uint8Array;
-  /** The name of the actor. */
-  readonly trailOf?: string;
-  /**
-   * Stands for the dropped spans. The actor's dots up to `dot` were stable when the client had made `write` writes. So
-   * its later overwrites replace those versions, whoever wrote them, even at a member that has lost them in a crash.
-   */
-  readonly settled?: readonly [write: number, dot: number];
-}
-
 /** A record can be changed in place while its length stays the same. */
 const LENGTH_STEP = 32;
 const START: Span = { first: 0, last: 0, from: 0, to: 0, hasMissed: false };

@@ -7,7 +7,8 @@ import type { Access } from '../../access.js';
 import { executionAt, nameOfActor, storedPlaces } from './executions.js';
 import type { Records } from '../duplicates/records.js';
 import type { StaleVersions, StoredOverwrite } from './stale-versions.js';
-import { type Span, spansIn, type StoredTrail, Trail } from './trail.js';
+import type { StoredTrail } from '../sessions/stored-session.js';
+import { type Span, spansIn, Trail } from './trail.js';
 import { type Place, renewFields } from './versions.js';
 
 export class WriteOrder {
@@ -44,6 +45,21 @@ export class WriteOrder {
     const { frontier, replica } = this.#access;
     if (frontier.isStranded) return this.#stableDot;
     return (this.#stableDot = Math.max(this.#stableDot, frontier.stable('ids').get(replica.self)));
+  }
+
+  /** Call it when a transaction skips an update, because its document is missing. */
+  noteMissedUpdate(): void {
+    this.missedUpdates++;
+  }
+
+  /** Runs a step of a write without a session or a receipt, which another node may execute too. */
+  runInDoubt<T>(step: () => T): T {
+    this.isInDoubt = true;
+    try {
+      return step();
+    } finally {
+      this.isInDoubt = false;
+    }
   }
 
   /** Call it when the trail of a session has grown. */

@@ -1,18 +1,28 @@
 /**
- * Keeps a client's writes in its order across moves (store/ids/repairs/supersession.ts). Each node that serves the session notes
- * its trail (store/ids/repairs/trail.ts). After a move, the session is *in doubt*: its former node may have writes that this one
+ * Keeps a client's writes in its order across moves (repairs/supersession.ts). Each node that serves the session notes
+ * its trail (repairs/trail.ts). After a move, the session is *in doubt*: its former node may have writes that this one
  * lacks, or may still execute some. Until all nodes have heard of the move, its overwrites and removals are recorded too.
  *
  * A span of the trail ends with the turn, because other clients write next, and at a refused write. The rules cannot tell
  * the order within a span, so it also ends when the client fails over, and before an id that follows a write without one.
  */
-import { assert } from '../../base/assert.js';
-import type { Operation } from '../../protocol/operands.js';
-import type { Engine } from '../../store/engine.js';
-import { idOfPlace } from '../../store/ids/repairs/executions.js';
-import type { StoredOverwrite } from '../../store/ids/repairs/stale-versions.js';
-import { type StoredTrail, Trail } from '../../store/ids/repairs/trail.js';
-import { addressedBy } from './addressed-places.js';
+import { assert } from '../../../base/assert.js';
+import type { Access } from '../../access.js';
+import { idOfPlace } from '../repairs/executions.js';
+import type { StoredOverwrite } from '../repairs/stale-versions.js';
+import { Trail } from '../repairs/trail.js';
+import type { Place } from '../repairs/versions.js';
+import type { WriteOrder } from '../repairs/write-order.js';
+import type { StoredTrail } from './stored-session.js';
+
+/** A place that a write overwrites or removes, whether or not it has found anything there. */
+export interface Addressed {
+  readonly place: Place;
+  readonly isRemoval: boolean;
+}
+
+/** The id of a write, or the number of the write that it repeats; undefined for an original without an id. */
+type Once = object | number | undefined;
 
 /** A longer trail moves from the record of its session to one of its own. */
 const MAX_TRAIL_BYTES = 256;
@@ -22,8 +32,9 @@ const PLACES_PER_RECORD = 256;
 
 export class SessionOrder {
   /** Set when the client comes from another process. Its next write decides whether that causes doubt. */
-  hasMoved = false;
-  readonly #store: Engine;
+  #hasMoved = false;
+  readonly #access: Access;
+  readonly #order: WriteOrder;
   readonly #session: string;
   #trail = new Trail();
   /** The end of the last span, also once that has left the trail. */
@@ -44,8 +55,9 @@ export class SessionOrder {
   /** Places with a record that stands for further assignments too. */
   readonly #recorded = new Set<string>();
 
-  constructor(store: Engine, session: string) {
-    this.#store = store;
+  constructor(access: Access, order: WriteOrder, session: string) {
+    this.#access = access;
+    this.#order = order;
     this.#session = session;
   }
 
@@ -55,13 +67,21 @@ export class SessionOrder {
 
   /** Call it when the client comes from another process. */
   noteMove(): void {
-    this.hasMoved = true;
+    this.#hasMoved = true;
     this.#nextWrite = 0;
+  }
+
+  /** Call it before each write. @param done the last write that is known to be executed */
+  noteWrite(write: number, done: number, once: Once): void {
+    if (!this.#hasMoved) return;
+    // The former node may have the writes that this one skips, and those that the client sends again.
+    if (write > done + 1 || once !== undefined) this.beginDoubt();
+    this.#hasMoved = typeof once === 'number';
   }
 
   /** Call it when another process may have executed writes of the session that this one lacks. */
   beginDoubt(): void {
-    if (this.#store.ids.order.hasOtherNodes) this.#doubtDot = Number.POSITIVE_INFINITY;
+    if (this.#order.hasOtherNodes) this.#doubtDot = Number.POSITIVE_INFINITY;
     this.#recorded.clear();
   }
 
@@ -72,38 +92,33 @@ export class SessionOrder {
       this.#nextWrite = 0;
     }
     this.#lastHadId = hasId;
-    this.#store.ids.order.isInDoubt = this.isInDoubt;
-    this.#dotBeforeWrite = this.#store.dot;
+    this.#order.isInDoubt = this.isInDoubt;
+    this.#dotBeforeWrite = this.#dot;
     if (this.#first !== 0) return;
     this.#first = write;
-    this.#from = this.#store.dot;
-    this.#missedUpdates = this.#store.ids.order.missedUpdates;
+    this.#from = this.#dot;
+    this.#missedUpdates = this.#order.missedUpdates;
   }
 
   /** Call it at the end of a turn, and at a refusal. @param last the last write that was executed */
   endSpan(last: number): void {
-    this.#store.ids.order.isInDoubt = false;
+    this.#order.isInDoubt = false;
     const [first, from] = [this.#first, this.#from];
     this.#first = 0;
     if (first === 0 || last < first) return;
-    const { dot: to, ids } = this.#store;
-    const hasMissed = ids.order.missedUpdates !== this.#missedUpdates;
+    const to = this.#dot;
+    const hasMissed = this.#order.missedUpdates !== this.#missedUpdates;
     this.#lastDot = to;
     this.#trail.add({ first, last, from, to, hasMissed }, first === this.#nextWrite && from === this.#nextFrom);
     [this.#nextWrite, this.#nextFrom] = [last + 1, to];
-    ids.order.noteTrail(this.#session);
+    this.#order.noteTrail(this.#session);
   }
 
-  /**
-   * Call it in doubt, right after a write has succeeded.
-   * @param operation undefined if it was skipped as a duplicate
-   * @param once its id, or the number of the write that it repeats
-   */
-  noteOverwrite(write: number, key: string, operation: Operation | undefined, once?: object | number): void {
-    const { order } = this.#store.ids;
+  /** Call it in doubt, right after a write has succeeded. @param addressed empty if it was skipped as a duplicate */
+  noteOverwrite(write: number, addressed: readonly Addressed[], once: Once): void {
+    const order = this.#order;
     assert(order.isInDoubt, 'an overwrite in doubt has begun in this turn');
     order.isInDoubt = false;
-    const addressed = operation === undefined ? [] : addressedBy(this.#store, key, operation);
     const places = addressed.map(({ place }) => place);
     const ids = places.map(idOfPlace);
     const hasRemoval = addressed.some(({ isRemoval }) => isRemoval);
@@ -117,7 +132,9 @@ export class SessionOrder {
 
   #recordOverwrites(): void {
     if (this.#overwrites.length === 0) return;
-    this.#store.ids.order.recordOverwrites(this.#session, this.#overwrites);
+    const dot = this.#dot;
+    this.#order.recordOverwrites(this.#session, this.#overwrites);
+    if (this.#nextFrom === dot) this.#nextFrom = this.#dot;
     [this.#overwrites, this.#places] = [[], 0];
   }
 
@@ -125,14 +142,14 @@ export class SessionOrder {
   prepareSave(done: number): Uint8Array | undefined {
     this.endSpan(done);
     this.#recordOverwrites();
-    if (this.#doubtDot !== undefined && this.#doubtDot <= this.#store.ids.order.stableDot()) this.#doubtDot = undefined;
+    if (this.#doubtDot !== undefined && this.#doubtDot <= this.#order.stableDot()) this.#doubtDot = undefined;
     return this.#trail.bytes;
   }
 
   /** Like `prepareSave`, before the record is written whole. Drops the spans that have served. */
   shortenTrail(done: number): StoredTrail {
     if (this.#lastDot === undefined) return {};
-    const { order } = this.#store.ids;
+    const order = this.#order;
     const rest = { trailOf: order.actor, settled: [done, Math.min(this.#lastDot, order.stableDot())] as const };
     const needed = order.neededSpans(this.#session, this.#trail.spans);
     if (needed.length < this.#trail.spans.length) this.#trail = new Trail(needed);
@@ -144,9 +161,14 @@ export class SessionOrder {
     return rest;
   }
 
-  /** Call it after each change of the session's record. @param dotBefore the dot before `prepareSave` */
+  /** Call it after each change of the session's record. @param dotBefore the dot after `prepareSave` */
   noteSaved(dotBefore: number): void {
-    if (this.#nextFrom === dotBefore) this.#nextFrom = this.#store.dot;
-    if (this.#doubtDot === Number.POSITIVE_INFINITY) this.#doubtDot = this.#store.dot;
+    if (this.#nextFrom === dotBefore) this.#nextFrom = this.#dot;
+    if (this.#doubtDot === Number.POSITIVE_INFINITY) this.#doubtDot = this.#dot;
+  }
+
+  get #dot(): number {
+    const { self, vv } = this.#access.replica;
+    return vv.get(self);
   }
 }
