@@ -58,7 +58,7 @@ export type CallSink = Pick<
   | 'durable'
   | 'exactlyOnce'
 > &
-  Partial<Pick<Session, 'report' | 'user'>> & { heldWrites?: HeldWrites };
+  Partial<Pick<Session, 'report' | 'user' | 'limits' | 'queuedCount' | 'isConnected'>> & { heldWrites?: HeldWrites };
 
 /** A transaction, as the handles from outside see it while its function runs (transaction-writes.ts). */
 export interface OpenTransaction {

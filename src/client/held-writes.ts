@@ -8,7 +8,7 @@
  * A write is held only behind a write with which it does not commute: both concern the same key, or the same element
  * of a map or set, and they are not both additions. So deposits and further debits never wait for a debit. A held write
  * holds later writes in the same way, and the reads that must see it. Appends have an order, so an append also waits
- * until the held appends to its key are sent.
+ * until the held appends to its key are sent. A debit waits likewise for held deposits, without which it could be refused.
  *
  * Invariant: a write is not repeated after a write that was held behind it has been sent.
  * Cost: a look-up for each key of a write, while a change of a bounded counter is unanswered.
@@ -23,21 +23,28 @@ import type { Session } from './session.js';
 import { STORE_TARGET, type Target } from './target.js';
 
 type Sink = Pick<Session, 'read' | 'durable' | 'longWrites'> &
-  Partial<Pick<Session, 'user'>> & { heldWrites?: HeldWrites };
+  Partial<Pick<Session, 'user' | 'limits' | 'queuedCount' | 'isConnected'>> & { heldWrites?: HeldWrites };
 
 /** A key or an element that a write concerns, and whether it commutes there with other additions. */
-export type Use = readonly [place: string, isAddition: boolean, isAppend?: boolean];
+export type Use = readonly [place: string, isAddition: boolean, role?: Role | undefined];
+
+/** The additions whose order of sending matters. */
+type Role = 'append' | 'deposit' | 'debit';
 
 /** Sends one attempt of a write in its turn. */
 export type Attempt = <R>(send: () => Promise<R>) => Promise<R>;
 
 const ADDITIONS: ReadonlySet<number> = /* @__PURE__ */ additions();
 
-function isAppend(code: number): boolean {
-  return code === Op.list.append || code === Op.list.prepend || code === Op.log.append || code === Op.stream.append;
+function roleOf(code: number): Role | undefined {
+  const { bounded, list, log, stream } = Op;
+  if (code === bounded.decrement) return 'debit';
+  if (code === bounded.increment || code === bounded.lowerMin) return 'deposit';
+  const isAppend = code === list.append || code === list.prepend || code === log.append || code === stream.append;
+  return isAppend ? 'append' : undefined;
 }
 
-/** The place that stands for the order of the appends to a key. */
+/** The place that stands for the order of the appends to a key, or of its deposits and debits. */
 function endOf(key: string): string {
   return `${key}\0`;
 }
@@ -64,7 +71,7 @@ export function usesOf({ key }: Target, { code, name, value }: Operation): Use[]
   const type = typeOf(code);
   const hasElements = type === 'map' || type === 'set' || type === 'sorted';
   if (!hasElements || effectOf(code) === 'delete' || code === Op.map.assign)
-    return [[key, ADDITIONS.has(code), isAppend(code)]];
+    return [[key, ADDITIONS.has(code), roleOf(code)]];
   // The operand `element` travels in `value`.
   const element = name === '' && typeof value === 'string' ? value : name;
   return [
@@ -110,6 +117,8 @@ export class HeldWrites {
   readonly #sink: Sink;
   readonly #places = new Map<string, Place>();
   readonly #held = new Set<Turn>();
+  /** The number of held calls, including reads. */
+  #waiting = 0;
   /** How many held calls have been let go. It grows as long as they make progress. */
   released = 0;
 
@@ -122,8 +131,8 @@ export class HeldWrites {
     return this.#places.size > 0;
   }
 
-  /** Sends a write that is not repeated. Errors: those of `send`; TIMEOUT and the signal's reason while it is held. */
-  write<R>(uses: readonly Use[], options: CallOptions | undefined, send: () => Promise<R>): Promise<R> {
+  /** Sends a write that is not repeated. Errors: those of `send`; QUEUE_FULL; TIMEOUT and the signal's reason while it is held. */
+  write<R>(uses: readonly Use[], options: SendOptions | undefined, send: () => Promise<R>): Promise<R> {
     const blockers = this.#blockersOf(uses);
     return blockers.size === 0 ? send() : this.#sendInTurn(this.#enter(uses, blockers), options, send, true);
   }
@@ -197,17 +206,23 @@ export class HeldWrites {
 
   #blockersOf(uses: readonly Use[]): Set<Turn> {
     const blockers = new Set<Turn>();
-    for (const [name, isAddition, appends] of uses) {
+    const addThoseOf = (name: string, isAddition: boolean): void => {
       const place = this.#places.get(name);
       if (place?.last !== undefined) blockers.add(place.last);
-      const heldAppend = appends === true ? this.#places.get(endOf(name))?.last : undefined;
-      if (heldAppend !== undefined) blockers.add(heldAppend);
       if (!isAddition) for (const addition of place?.additions ?? []) blockers.add(addition);
+    };
+    for (const [name, isAddition, role] of uses) {
+      addThoseOf(name, isAddition);
+      if (role === 'append' || role === 'debit') addThoseOf(endOf(name), false);
     }
     return blockers;
   }
 
   #enter(uses: readonly Use[], blockers: ReadonlySet<Turn>): Turn {
+    const { limits, queuedCount = 0 } = this.#sink;
+    const count = this.#waiting + queuedCount;
+    if (blockers.size > 0 && count >= (limits?.maxQueued ?? Infinity))
+      throw new MerganserError('QUEUE_FULL', `${count} operations wait for an answer, or behind a debit`);
     const turn = new Turn(uses);
     turn.blockers = blockers.size;
     if (blockers.size > 0 && uses.length > 0) this.#held.add(turn);
@@ -223,30 +238,46 @@ export class HeldWrites {
     }
     if (blockers.size === 0) return turn;
     // A second turn ends as soon as the write is sent. If later appends waited for its answer, they would never catch up.
-    const ends = uses.filter(([, , appends]) => appends === true).map(([name]): Use => [endOf(name), false]);
+    // A debit stands for the deposits before it, so that the next one need not wait for each.
+    const ends = uses
+      .filter(([name, , role]) => (role === 'debit' ? this.#places.has(endOf(name)) : role !== undefined))
+      .map(([name, , role]): Use => [endOf(name), role === 'deposit']);
     if (ends.length > 0) this.#enter(ends, blockers).isOver = true;
     return turn;
   }
 
   /** @param isLastAttempt whether the turn ends with the sending */
-  #sendInTurn<R>(turn: Turn, limits: CallOptions = {}, send: () => Promise<R>, isLastAttempt: boolean): Promise<R> {
+  #sendInTurn<R>(turn: Turn, limits: SendOptions = {}, send: () => Promise<R>, isLastAttempt: boolean): Promise<R> {
     const sink = this.#sink;
     const change = sink.user?.lastChange;
     turn.isOver = isLastAttempt;
     const answer = new Promise<R>((resolve, reject) => {
-      const fail = (error: unknown): void => {
+      const leave = (): void => {
         turn.start = undefined;
+        this.#waiting--;
+        stop();
+      };
+      const fail = (error: unknown): void => {
+        leave();
         reject(error);
       };
       turn.start = (): void => {
-        stop();
+        leave();
         // The write belongs to the user who has made it.
         if (sink.user?.lastChange !== change) return reject(sink.user?.lastChange);
         resolve((async () => send())());
       };
-      const timeOut = (ms: number): void =>
-        fail(new MerganserError('TIMEOUT', `not sent within ${ms} ms: an earlier write to the key waits for rights`));
-      const stop = limitCall(limits, timeOut, fail);
+      const timeout = limits.timeout ?? sink.limits?.[(limits.durable ?? sink.durable) ? 'durableTimeout' : 'timeout'];
+      const limit = (): (() => void) => limitCall({ timeout, signal: limits.signal }, timeOut, fail);
+      // With a connection, the earlier writes make progress or give up, so the default timeout ends no wait.
+      const timeOut = (ms: number): void => {
+        const isConnected = sink.isConnected?.() !== false;
+        if (isConnected && limits.timeout === undefined) return void (stop = limit());
+        const cause = isConnected ? 'an earlier write to the key waits for rights' : 'no node could be reached';
+        fail(new MerganserError('TIMEOUT', `not sent within ${ms} ms: ${cause}`));
+      };
+      this.#waiting++;
+      let stop = limit();
     });
     // `close` waits for it.
     const longWrites = (sink.longWrites ??= new Set()).add(answer);

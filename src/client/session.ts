@@ -176,6 +176,15 @@ export class Session implements NodeMessageHandler {
     return this.#state !== 'waiting';
   }
 
+  /** Like `write`, this is replaced once the cluster is known to have partitions. */
+  isConnected(): boolean {
+    return this.#isAccepted();
+  }
+
+  get limits(): Pick<SessionOptions, 'maxQueued' | 'timeout' | 'durableTimeout'> {
+    return this.#options;
+  }
+
   /** Number of operations without an answer. */
   get queuedCount(): number {
     return this.#writes.size + this.#reads.size;

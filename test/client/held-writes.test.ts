@@ -82,6 +82,32 @@ describe('a transaction that waits for rights', () => {
     expect([await update, await calls.get('{a}1')]).toEqual([true, { state: 'up' }]);
   });
 
+  it('holds no more calls than `maxQueued`', async () => {
+    const url = urlOf(await aNode());
+    const [db, other] = [await aClient(url, { maxQueued: 4 }), await aClient(url)];
+    const updates = [admit(db, '1'), ...[1, 2, 3, 4, 5].map((n) => db.collection('calls').update('{a}1', { n }))];
+    const codes = Promise.all(updates.map((update) => update.then(() => 'done').catch(({ code }) => code)));
+    await balanceOf(other).increment(10);
+    expect(await codes).toEqual(['done', 'done', 'done', 'done', 'QUEUE_FULL', 'QUEUE_FULL']);
+    expect(await db.collection('calls').update('{a}1', { n: 6 })).toBe(true);
+  });
+
+  it.each(['a node', 'partitions'])('holds calls beyond the timeout only while connected to %s', async (kind) => {
+    const node = kind === 'a node' ? await aNode() : (await aRegion(['a']))[0];
+    const db = await aClient(urlOf(node), { timeout: 54_321 });
+    const timers = vi.spyOn(globalThis, 'setTimeout');
+    const passTimeout = () => timers.mock.calls.findLast(([, ms]) => ms === 54_321)![0]();
+    void admit(db, '1').catch(() => undefined);
+    const failure = admit(db, '1').catch(({ message }) => message);
+    await db.counter('after the refusal').value();
+    passTimeout();
+    await node.close();
+    await expect.poll(() => db.status().state).not.toBe('connected');
+    passTimeout();
+    expect(await failure).toContain('not sent within 54321 ms: no node could be reached');
+    await db.close({ timeout: 1 });
+  });
+
   it('holds later writes until it is executed, and not until it is durable', async () => {
     withoutFailureDetection();
     const started = vi.spyOn(Driver.prototype, 'start');
@@ -115,6 +141,19 @@ describe('a transaction that has its rights', () => {
       events.append(3),
     ]);
     expect(await events.values()).toEqual([1, 2, 3]);
+  });
+
+  it('lets no debit pass a held deposit', async () => {
+    const db = await aClient(urlOf(await aNode()));
+    await balanceOf(db).increment(10);
+    const refund = (id: string) =>
+      db.transaction((tx) => {
+        tx.collection('calls').delete(`{a}${id}`);
+        tx.bounded('{a}balance', { min: 0 }).increment(10);
+      });
+    const debit = () => balanceOf(db).decrement(5, { timeoutMs: 0 });
+    await Promise.all([admit(db, '1'), refund('1'), debit(), debit()]);
+    expect(await balanceOf(db).value()).toBe(0);
   });
 
   it('delays no `take` of another collection', async () => {

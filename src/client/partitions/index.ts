@@ -43,6 +43,7 @@ export function connect(refusal: MerganserError, ...client: Client): [Session, C
     write: withClientErrors(router.write.bind(router)),
     read: withClientErrors(router.read.bind(router)),
     subscribe: router.subscribe.bind(router),
+    isConnected: () => sessions.link !== undefined,
     partitionOf: (key) => partitionOfKey(key, sessions.count),
   } as CallSink);
   // Unless it is new, the session has used the cluster before its split.
