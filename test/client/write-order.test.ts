@@ -1,5 +1,7 @@
 /** A client's writes take effect in its order, although its node changes. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { MerganserError } from '../../src/base/error.js';
+import { versionsAt } from '../../src/store/ids/repairs/versions.js';
 import { RawClient } from '../node/frontends/redis/raw-client.js';
 import { twoRegions } from '../node/frontends/redis/regions.js';
 import { aClient, aNode, urlOf } from '../node/nodes.js';
@@ -77,6 +79,22 @@ describe('after a move to a node that lacks its writes', () => {
       reverted: everywhere('free'),
     });
     expect([us.store.set('tags').values(), us.store.register('turn').get()]).toEqual([['foreign'], 69]);
+  });
+
+  it('a leave ends a join with a later timestamp, although the node of the join repairs it late', async () => {
+    const { us, eu, link, db, move, healed } = await cutOff();
+    const ahead = vi.spyOn(us.parts.engine.replica.clock, 'wall', 'get').mockReturnValue(Date.now() + 10_000);
+    await db.presence('up').join('call', 'ringing', { lease: 'pbx' });
+    ahead.mockRestore();
+    await move();
+    await Promise.all(['call', 'other'].map((member) => db.presence('up').leave(member)));
+    us.parts.engine.fence(new MerganserError('NOT_READY', 'as during a start'), { isTemporary: true });
+    link.heal();
+    // The marks of both leaves are due at the same time.
+    const hasMark = () => versionsAt(eu.parts.engine.replica, ['up', 'other'], false)[0]?.changes[0].isLive === true;
+    await vi.waitFor(() => expect(hasMark()).toBe(false));
+    us.parts.engine.removeTemporaryFence();
+    expect(await healed('call')).toEqual({ call: everywhere(undefined) });
   });
 
   it('a repeated write goes if anybody removes either execution', async () => {

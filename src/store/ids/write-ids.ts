@@ -96,6 +96,11 @@ export class WriteIds {
     return this.#stale.areAnyDue;
   }
 
+  hasStaleVersionsAt(place: readonly string[]): boolean {
+    this.#duplicates.update();
+    return this.#stale.isDueAt(place);
+  }
+
   /** Call it at the end of the work of `once.execute`, with a key of the id, if the work has also written to other keys. */
   tieReceiptTo(key: string): void {
     this.#access.effects?.tieTo(key);

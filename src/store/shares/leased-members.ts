@@ -8,7 +8,7 @@
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { grantsAt, removeLapsed } from '../../crdt/shares/leased-sessions.js';
 import type { Replica } from '../replica.js';
-import type { CellWriter } from '../writes/cell-writer.js';
+import type { Access } from '../access.js';
 import type { LeaseIndex, LeaseSource } from './lease-ports.js';
 import { timeOfMarks } from '../../crdt/shares/presence-names.js';
 import type { EvictedNodes } from '../escrow/evicted-nodes.js';
@@ -31,7 +31,7 @@ export class LeasedMembers implements LeaseIndex {
   /** Ends the calls of `leases`, which can outlive this store. */
   readonly close: () => void;
   readonly #replica: Replica;
-  readonly #writer: CellWriter;
+  readonly #writer: Access;
   readonly #cellsByGrant = new Map<string, Set<number>>();
   readonly #grantsByCell = new Map<number, readonly string[]>();
   /** The grants with members that are not valid, and since when. */
@@ -44,11 +44,7 @@ export class LeasedMembers implements LeaseIndex {
   #removal: Iterator<void> | undefined;
   #checkedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(
-    replica: Replica,
-    writer: CellWriter & { readonly frontier: Frontier; readonly rights: { readonly evicted: EvictedNodes } },
-    leases: LeaseSource,
-  ) {
+  constructor(replica: Replica, writer: Access, leases: LeaseSource) {
     this.#evicted = writer.rights.evicted;
     this.#frontier = writer.frontier;
     this.#replica = replica;
@@ -164,6 +160,8 @@ export class LeasedMembers implements LeaseIndex {
 
   #remove(cell: number, isLapsed: (grant: string) => boolean): void {
     const { slots, cells, self } = this.#replica;
+    // A leave mark is the evidence that a stale join has not merely outlived a lease (ids/repairs/supersession.ts).
+    if (this.#writer.ids?.hasStaleVersionsAt([cells.name(cells.parent(cell)), cells.name(cell)]) === true) return;
     const change = removeLapsed(slots, cells.head(cell), self, isLapsed);
     if (change !== undefined) this.#writer.mutate(cell, change);
   }

@@ -126,6 +126,12 @@ export class StaleVersions {
     return this.#suspects.size + this.#changedSessions.size > 0;
   }
 
+  /** Like `areAnyDue`, for one place. */
+  isDueAt(place: Place): boolean {
+    const isDue = (entry: Entry): boolean => entry.hasStale || this.#suspects.has(entry) || this.#changedSessions.size > 0;
+    return this.#entries.size > 0 && this.#entriesAround(place).some(isDue);
+  }
+
   isNeeded(record: IdRecord): boolean {
     const { queue, subject } = record;
     if (queue.kind === 'trail')

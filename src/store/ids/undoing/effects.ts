@@ -60,5 +60,7 @@ export class Effects {
 export interface IdHooks {
   readonly hasDuplicates: boolean;
   readonly order: { keepUnchanged(key: string, names: readonly string[], from: number): void };
+  /** @param place a key, and then perhaps a field or member */
+  hasStaleVersionsAt(place: readonly string[]): boolean;
   noteRemoval(kind: 'take' | 'conversion', key: string, field?: string): void;
 }
