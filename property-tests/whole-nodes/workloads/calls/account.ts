@@ -5,6 +5,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Database } from '../../../../src/client/index.js';
 import type { Transaction } from '../../../../src/client/transaction.js';
+import { Reader } from '../../../../src/base/bytes.js';
+import { map } from '../../../../src/crdt/containers/map.js';
+import { register, values } from '../../../../src/crdt/register/register.js';
+import { REMOVED_TIME } from '../../../../src/crdt/row/fields.js';
+import type { Replica } from '../../../../src/store/replica.js';
 import type { Store } from '../../../../src/store/store.js';
 import { CheckFailed } from '../../../../src/testing/simulator/check-failed.js';
 import { excuse } from '../../excuses.js';
@@ -78,10 +83,21 @@ export class Account {
     this.#range = [from, from + 64 * STEP_MS, STEP_MS];
     this.custody = new Custody(world, this.key('records'), (store) => this.#idsIn(store));
     this.updates = new Custody(world, `${COLLECTION}:{${name}}`, (store) =>
-      [...this.updates.writes.keys()].filter(
-        (id) => store.map(`${COLLECTION}:${this.documentId(id)}`).get('queue') === ESCALATION.queue,
-      ),
+      [...this.updates.writes.keys()].filter((id) => this.#hasEscalation(store, id)),
     );
+  }
+
+  /**
+   * The duplicate of a call, from a node whose clock is ahead, hides its update until the repair. The update is not lost
+   * meanwhile, and `checkDocuments` demands that it shows in the end.
+   */
+  #hasEscalation(store: Store, id: number): boolean {
+    const key = `${COLLECTION}:${this.documentId(id)}`;
+    const shown = store.map(key).get('queue');
+    if (shown === ESCALATION.queue || shown === undefined) return shown !== undefined;
+    const { replica } =
+      holdingsOf(this.#world.loop.current as Process).find(({ node }) => node.store === store)?.parts.engine ?? {};
+    return replica !== undefined && concurrentValues(replica, key, 'queue').includes(ESCALATION.queue);
   }
 
   key(name: Name): string {
@@ -213,4 +229,14 @@ export class Account {
     this.#checkExpiry(process, store, ids, known);
     return ids;
   }
+}
+
+/** The values of a field, with those that a concurrent one hides. It leaves a row folded. */
+function concurrentValues({ cells, rows, slots }: Replica, key: string, field: string): readonly unknown[] {
+  const cell = cells.findKey(map.tag, key);
+  if (!rows.isFolded(cell)) return values(slots, cells.head(cells.find(register.tag, cells.encode(field, cell), cell)));
+  const { versions } = rows.fieldsOf(cell).find(({ name }) => name.text === field)!;
+  return versions
+    .filter(({ time }) => time !== REMOVED_TIME)
+    .map(({ bytes, start, end }) => new Reader(bytes.subarray(start, end)).any());
 }
