@@ -22,6 +22,9 @@ class FrozenRights {
   /** The share of all rights that no crash can have frozen as a reserved amount. */
   #freeShare = 1;
   #lostUses = 0;
+  readonly #deposits: { readonly n: number; readonly at: number }[] = [];
+  /** A node that is cut off reserves its deposits whole, and not half of them. */
+  #depositsInCuts = 0;
   #hasMovedInSplit = false;
 
   constructor(world: World) {
@@ -33,7 +36,11 @@ class FrozenRights {
     });
     world.onCrash.add(({ name }, losesPower) => {
       const hasDiskFailed = incidents.since(0, 'disk').some(({ nodes }) => nodes.includes(name));
-      if (!plan.hasDisks || losesPower || hasDiskFailed) this.#freeShare *= world.processes.size > 1 ? 1 / 2 : 0;
+      if (!plan.hasDisks || losesPower || hasDiskFailed) {
+        this.#freeShare *= world.processes.size > 1 ? 1 / 2 : 0;
+        const cutSince = Math.min(...incidents.since(world.loop.now, 'cut').map(({ from }) => from));
+        for (const { n, at } of this.#deposits.splice(0)) if (at >= cutSince) this.#depositsInCuts += n;
+      }
       const savedUntil = incidents.lastSmoothRun(name, SAVED_MS);
       for (const { n, answeredAt } of this.#uses) if (answeredAt >= savedUntil) this.#lostUses += n;
     });
@@ -45,10 +52,14 @@ class FrozenRights {
     return spending.finally(() => (use.answeredAt = this.#world.loop.now));
   }
 
+  noteDeposit(n: number): void {
+    this.#deposits.push({ n, at: this.#world.loop.now });
+  }
+
   check(frozen: number, allRights: number): void {
     const world = this.#world;
     const freeShare = Math.min(this.#freeShare, hasRevokedLog(world) ? 1 / 2 : 1);
-    const most = Math.ceil((1 - freeShare) * allRights) + 2 * this.#lostUses;
+    const most = Math.ceil((1 - freeShare) * allRights + freeShare * this.#depositsInCuts) + 2 * this.#lostUses;
     if (frozen > most && !excuse(world, 'move in a split', this.#hasMovedInSplit && frozen <= most + allRights / 2))
       throw new CheckFailed(`frozen: ${frozen} of ${allRights} rights, but crashes explain only ${most}`);
     excuse(world, 'frozen rights', frozen > 0);
@@ -111,6 +122,7 @@ export const sellable: Workload = async (world) => {
       if (paidIn === 0 || random.chance(5)) {
         const before = connections;
         paidIn += 40 * n;
+        frozen.noteDeposit(40 * n);
         await outcomeOf(world, `pay in ${40 * n}`, balance.increment(40 * n));
         // Another node may repeat a write whose answer was lost.
         repeated += 40 * n * (connections - before);
