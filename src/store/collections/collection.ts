@@ -33,6 +33,7 @@ import { checkFunction, checkOptions, wrongArgument } from '../../base/argument.
 import { MerganserError } from '../../base/error.js';
 import { type ExpiryOptions, NEVER } from '../../base/expiry-time.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../base/known-options.js';
+import { MAX_DOCUMENT_FIELDS } from '../../base/limits.js';
 import { finish, LATER, type Batches, ITEMS_PER_STEP, listInSteps, type Steps } from '../../base/steps.js';
 import type { Value } from '../../base/value.js';
 import { namesOf } from '../../base/wide-objects.js';
@@ -370,8 +371,14 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     const { ttl, unique } = this.#catalog.policyOf(this.name);
     if (unique !== undefined)
       checkUnique(this.#catalog, unique, { collection: this.name, key, fields: fields.object, keepsOthers: true });
+    const time = requested ?? this.#expiryToRewrite(key, ttl);
+    const sizeBefore = handle.size();
+    // An assignment is atomic by itself. Only a step after it needs a transaction, which copies the document.
+    if (time === undefined && fields.removed.length === 0 && sizeBefore + fields.names.length <= MAX_DOCUMENT_FIELDS) {
+      MapHandle.assignFields(handle, fields);
+      return true;
+    }
     const write = (): void => {
-      const sizeBefore = handle.size();
       MapHandle.assignFields(handle, fields);
       if (fields.removed.length > 0) MapHandle.deleteAll(handle, fields.removed);
       // Check the limit only if the document grows. Merges and direct writes to its map can exceed the limit, and the
@@ -379,7 +386,6 @@ export class Collection<T extends object = AnyDocument, Input = never> {
       const size = handle.size();
       if (size > sizeBefore) checkFieldCount(size);
     };
-    const time = requested ?? this.#expiryToRewrite(key, ttl);
     if (time === undefined) this.#access.guard.atomically(write);
     else writeExpiring(this.#access, key, map.tag, time, write);
     return true;

@@ -4,12 +4,28 @@
  */
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
+import { EncodedPrimitive } from '../../base/encoded-primitive.js';
+import { encodedValue, register, value } from '../../crdt/register/register.js';
 import type { Access } from '../access.js';
+import { LIVE } from '../cells/cells.js';
 import { scaleName } from '../counters/scale-conflicts.js';
 import { Register } from './register.js';
 
+const primitive = new EncodedPrimitive();
+
 export function storedScale(access: Access, key: string): number {
-  return new Register<number>(access, scaleName(key)).get() ?? 0;
+  return scaleIn(access, key) ?? 0;
+}
+
+/** Reads the number in place, because a transaction asks for it in each addition. */
+function scaleIn(access: Access, key: string): number | undefined {
+  const { cells, slots } = access.replica;
+  const cell = access.readableCell(register.tag, scaleName(key));
+  if (!cells.hasFlag(cell, LIVE)) return undefined;
+  const span = encodedValue(slots, cells.head(cell));
+  return (
+    span !== undefined && primitive.read(span.bytes, span.start) ? primitive.value : value(slots, cells.head(cell))
+  ) as number;
 }
 
 /** The scale of a handle, if it is not 0. */
@@ -34,7 +50,7 @@ export class KeyScale {
   confirm(): boolean {
     if (this.isConfirmed) return true;
     const { scaleConflicts } = this.#access.replica;
-    const scale = this.#register.get();
+    const scale = scaleIn(this.#access, this.#key);
     const disputed = scaleConflicts.disputed.get(this.#key);
     if (disputed !== undefined)
       throw new MerganserError(
