@@ -1,10 +1,9 @@
 /**
- * Gives the pushes of changed values a bounded share of the node's time, so that subscribers never delay writers.
- * Receivers wait in a FIFO queue, and read the values only when their turn comes, so a longer wait skips more values.
+ * Pushes changed values in short *slices*, one per turn of the event loop. A request so waits for one slice at most,
+ * while an idle node, whose turns follow each other at once, gives the pushes all its time. Receivers wait in a FIFO
+ * queue, and read the values only when their turn comes, so a longer wait skips more values.
  *
- * The limit is a token bucket of time. Its rate rises with the wait of the first receiver, so the wait grows only with
- * the square root of the load. Example: serving all receivers once takes 60 ms. Each then waits about 250 ms, and the
- * pushes take a quarter of the time.
+ * Example: serving all receivers once takes 10 ms. Each waits that long on an idle node, and 40 ms on a busy one.
  */
 import { performance, setImmediate, setTimeout } from './real-time.js';
 
@@ -13,64 +12,53 @@ export interface Receiver {
   pushChanges(): void;
 }
 
-const MIN_SHARE = 0.2;
-const MAX_SHARE = 0.5;
-/** The share is the first receiver's wait, divided by this time. */
-const WAIT_FOR_ALL_MS = 1000;
-/** The longest work before requests are read again. */
-const SLICE_MS = 2;
-/** The size of the bucket. */
-const BURST_MS = 10;
+/** A slice takes this multiple of the other work since the last one, within these limits. */
+const FACTOR = 1 / 3;
+const MIN_SLICE_MS = 0.05;
+const MAX_SLICE_MS = 2;
+/**
+ * One push can take much longer than a slice. If two slices in a row overrun by this much, a pause as long as the smaller
+ * excess follows, or else a client that awaits each answer would get one request per push. A single overrun is often
+ * a garbage collection.
+ */
+const MIN_PAUSE_MS = 1;
+const MAX_PAUSE_MS = 100;
 
 export class PushScheduler {
-  /** The receivers, with the times at which they began to wait. */
-  readonly #waiting = new Map<Receiver, number>();
-  /** Negative after a push that took longer than the bucket allowed. */
-  #creditMs = BURST_MS;
-  #filledAt = 0;
+  readonly #waiting = new Set<Receiver>();
   #isScheduled = false;
+  #lastExcessMs = 0;
 
   add(receiver: Receiver): void {
-    if (this.#waiting.has(receiver)) return;
-    this.#waiting.set(receiver, performance.now());
+    this.#waiting.add(receiver);
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    setImmediate(this.#run);
+    setImmediate(this.#runSlice, performance.now());
   }
 
   delete(receiver: Receiver): void {
     this.#waiting.delete(receiver);
   }
 
-  readonly #run = (): void => {
-    const began = performance.now();
-    this.#creditMs = Math.min(BURST_MS, this.#creditMs + (began - this.#filledAt) * this.#share(began));
-    this.#filledAt = began;
-    const end = began + Math.min(SLICE_MS, this.#creditMs);
-    let now = began;
+  /** @param scheduledAt undefined after a pause, which says nothing about the other work */
+  readonly #runSlice = (scheduledAt?: number): void => {
+    const isEmpty = this.#waiting.size === 0;
+    let now = performance.now();
+    const otherMs = now - (scheduledAt ?? now);
+    const end = now + Math.min(MAX_SLICE_MS, Math.max(MIN_SLICE_MS, FACTOR * otherMs));
     try {
-      for (const receiver of this.#waiting.keys()) {
-        if (now >= end) break;
+      for (const receiver of this.#waiting) {
         this.#waiting.delete(receiver);
         receiver.pushChanges();
         now = performance.now();
+        if (now >= end) break;
       }
     } finally {
-      // One slow push, as during a garbage collection, must not hold back all others for long.
-      this.#creditMs = Math.max(-WAIT_FOR_ALL_MS / 10, this.#creditMs - (now - began));
-      this.#scheduleNext(now);
+      const pauseMs = Math.min(now - end, this.#lastExcessMs, MAX_PAUSE_MS);
+      if (!isEmpty) this.#lastExcessMs = now - end;
+      if (pauseMs >= MIN_PAUSE_MS) setTimeout(this.#runSlice, pauseMs).unref();
+      else if (this.#waiting.size > 0) setImmediate(this.#runSlice, now);
+      else this.#isScheduled = false;
     }
   };
-
-  #share(now: number): number {
-    const [since = now] = this.#waiting.values();
-    return Math.min(MAX_SHARE, Math.max(MIN_SHARE, (now - since) / WAIT_FOR_ALL_MS));
-  }
-
-  #scheduleNext(now: number): void {
-    this.#isScheduled = this.#waiting.size > 0;
-    if (!this.#isScheduled) return;
-    if (this.#creditMs > 0) setImmediate(this.#run);
-    else setTimeout(this.#run, Math.min(SLICE_MS / MIN_SHARE, (SLICE_MS - this.#creditMs) / this.#share(now))).unref();
-  }
 }

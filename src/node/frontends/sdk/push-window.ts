@@ -5,12 +5,16 @@
  */
 import { performance } from '../../runtime/real-time.js';
 
-/** A client whose last receipt came this quickly may have several pushes on their way. Others get one at a time. */
+/**
+ * Each receipt that comes this quickly doubles the pushes that may be on their way, because a receipt costs both sides
+ * more than a push. After a later one, the client gets one push at a time.
+ */
 const QUICK_MS = 100;
-const QUICK_PUSHES = 4;
-const QUICK_BYTES = 16 << 10;
+const MAX_PUSHES = 16;
+const MAX_BYTES = 16 << 10;
 
 export class PushWindow {
+  #pushes = 1;
   #pushesLeft = 1;
   #bytesLeft = 0;
   /** When the awaited receipt was asked for. */
@@ -29,9 +33,10 @@ export class PushWindow {
   }
 
   receipt(): void {
-    const isQuick = performance.now() - (this.#closedAt ?? 0) < QUICK_MS;
-    this.#pushesLeft = isQuick ? QUICK_PUSHES : 1;
-    this.#bytesLeft = QUICK_BYTES;
+    if (this.#closedAt === undefined) return;
+    const isQuick = performance.now() - this.#closedAt < QUICK_MS;
+    this.#pushesLeft = this.#pushes = isQuick ? Math.min(2 * this.#pushes, MAX_PUSHES) : 1;
+    this.#bytesLeft = MAX_BYTES;
     this.#closedAt = undefined;
   }
 }
