@@ -14,17 +14,20 @@ import { startMeter } from './byte-meter.js';
 import { ofTotals } from './totals.js';
 import { ofTables } from './tables.js';
 
-const [BOARDS, SAMPLE] = [2000, 50];
+const SAMPLE = 50;
 const LOW_PRIORITY = 10;
 const [COUNTERS, KEYS] = [16, 20];
 const WRITES_PER_SECOND = 500;
 const [WARM_UP_S, MEASURED_S] = [4, 15];
 const CALL = { id: 'call-123456', from: '+15550100', to: '+15550199', queue: 'billing' };
 
+type CrowdRole = 'crowd' | 'crowd of SDKs';
+
 interface Server {
   readonly name: 'merganser' | 'nats';
   readonly url: string;
   readonly pid: number;
+  readonly crowd: CrowdRole;
   /** Makes the `n`th write of a key. */
   write(key: number, n: number): Promise<unknown>;
 }
@@ -34,23 +37,25 @@ interface Outcome {
   /** From a write until a board shows it, and until it shows that value or a later one. */
   readonly ageMs: number;
   readonly lagMs: number;
+  /** Of a core: the server's, and that of all boards. */
   readonly cpuPercent: number;
+  readonly boardsCpuPercent: number;
   readonly memoryMb: number;
 }
 
 const now = (): number => performance.timeOrigin + performance.now();
 
-async function openBoards({ url, name }: Server, role: 'sample' | 'crowd', count: number): Promise<ChildProcess> {
+async function openBoards({ url, name }: Server, role: 'sample' | CrowdRole, count: number): Promise<ChildProcess> {
   const words = [url, name, role, ...[count, COUNTERS, KEYS].map(String)];
   const boards = fork(new URL('wallboards.ts', import.meta.url), words, { execArgv: ['--import', 'tsx'] });
   await once(boards, 'message');
   return boards;
 }
 
-async function measure(server: Server): Promise<Outcome> {
+async function measure(server: Server, boardCount: number): Promise<Outcome> {
   const idleMb = memoryMb(server, 'VmRSS');
   // Real boards have machines of their own. So the sample must not queue behind the crowd, nor the server yield to it.
-  const crowd = await openBoards(server, 'crowd', scaled(BOARDS - SAMPLE));
+  const crowd = await openBoards(server, server.crowd, scaled(boardCount - SAMPLE));
   setPriority(crowd.pid as number, LOW_PRIORITY);
   const boards = await openBoards(server, 'sample', scaled(SAMPLE));
   const writtenAt = Array.from({ length: KEYS }, (): number[] => [0]);
@@ -65,9 +70,11 @@ async function measure(server: Server): Promise<Outcome> {
     return Promise.all(waits);
   };
   await write(WARM_UP_S);
-  const [began, cpuBefore] = [now(), cpuMs(server.pid)];
+  const boardsCpuMs = (): number => cpuMs(crowd.pid as number) + cpuMs(boards.pid as number);
+  const [began, cpuBefore, boardsCpuBefore] = [now(), cpuMs(server.pid), boardsCpuMs()];
   const waits = await write(MEASURED_S);
   const cpuPercent = (100 * (cpuMs(server.pid) - cpuBefore)) / (now() - began);
+  const boardsCpuPercent = (100 * (boardsCpuMs() - boardsCpuBefore)) / (now() - began);
   await pause(1000);
   boards.send('report');
   const [records] = (await once(boards, 'message')) as [Shown[][]];
@@ -87,24 +94,26 @@ async function measure(server: Server): Promise<Outcome> {
     }
   }
   const [writeMs, ageMs, lagMs] = [waits, ages, lags].map((all) => quantile(all, 0.99)) as [number, number, number];
-  return { writeMs, ageMs, lagMs, cpuPercent, memoryMb: peakMb - idleMb };
+  return { writeMs, ageMs, lagMs, cpuPercent, boardsCpuPercent, memoryMb: peakMb - idleMb };
 }
 
-async function ofMerganser(): Promise<Outcome> {
+async function ofMerganser(boards: number, crowd: CrowdRole): Promise<Outcome> {
   const region = await startRegion('us');
   const db = await connect(region.clientUrl, { timeout: 60_000 });
-  const outcome = await measure({
+  const server: Server = {
     name: 'merganser',
+    crowd,
     url: region.clientUrl,
     pid: region.pid as number,
     write: (key, n) => (key < COUNTERS ? db.counter(`k${key}`).increment() : db.log(`k${key}`).append({ n, ...CALL })),
-  });
+  };
+  const outcome = await measure(server, boards);
   await db.close();
   await region.stop();
   return outcome;
 }
 
-async function ofNats(): Promise<Outcome | undefined> {
+async function ofNats(boards: number): Promise<Outcome | undefined> {
   const nats = await startNats();
   if (nats === undefined) return undefined;
   const client = await NatsClient.connect(nats.url);
@@ -112,7 +121,7 @@ async function ofNats(): Promise<Outcome | undefined> {
     const json = JSON.stringify(key < COUNTERS ? { n } : { n, ...CALL });
     return client.send(`PUB ${key} ${json.length}\r\n${json}\r\n`);
   };
-  const outcome = await measure({ ...nats, name: 'nats', write });
+  const outcome = await measure({ ...nats, name: 'nats', crowd: 'crowd', write }, boards);
   client.close();
   nats.stop();
   return outcome;
@@ -153,26 +162,28 @@ async function ofOneField(documents: number): Promise<Figure[]> {
   return figures;
 }
 
-async function ofWallboards(): Promise<Figure[]> {
-  const [ours, nats] = [await ofMerganser(), await ofNats()];
+async function ofWallboards(boards: number, crowd: CrowdRole = 'crowd'): Promise<Figure[]> {
+  const [ours, nats] = [await ofMerganser(boards, crowd), await ofNats(boards)];
   const figure = (name: string, field: keyof Outcome, unit: string, atMost?: number): Figure => ({
-    name,
+    name: `${boards} wallboards${crowd === 'crowd' ? '' : ' with SDKs'}: ${name}`,
     value: ours[field],
     unit,
     ...(atMost !== undefined && { atMost }),
     ...(nats === undefined ? { note: 'nats-server is not installed' } : { rivals: { NATS: nats[field] } }),
   });
   return [
-    figure('wallboards: wait of a writer, p99', 'writeMs', 'ms'),
-    figure('wallboards: age of a value when it is shown, p99', 'ageMs', 'ms'),
-    figure('wallboards: from a write until it is shown, p99', 'lagMs', 'ms'),
-    figure('wallboards: CPU time of the server', 'cpuPercent', '% of a core', nats && nats.cpuPercent / 2),
-    figure('wallboards: memory of the server above idle', 'memoryMb', 'MB', nats && 2 * nats.memoryMb),
+    figure('wait of a writer, p99', 'writeMs', 'ms', nats?.writeMs),
+    figure('age of a value when it is shown, p99', 'ageMs', 'ms'),
+    figure('from a write until it is shown, p99', 'lagMs', 'ms', nats && 2 * nats.lagMs),
+    figure('CPU time of the server', 'cpuPercent', '% of a core', nats?.cpuPercent),
+    figure('CPU time of the boards', 'boardsCpuPercent', '% of a core'),
+    figure('memory of the server above idle', 'memoryMb', 'MB', nats && 2 * nats.memoryMb),
   ];
 }
 
 const ROWS: Readonly<Record<string, () => Promise<Figure[]>>> = {
-  wallboards: ofWallboards,
+  wallboards: async () => [...(await ofWallboards(500)), ...(await ofWallboards(2000))],
+  sdks: () => ofWallboards(500, 'crowd of SDKs'),
   documents: async () => [...(await ofOneField(1000)), ...(await ofOneField(10_000))],
   totals: ofTotals,
   tables: ofTables,

@@ -41,7 +41,7 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     load: async () => (await import('./link.js')).link,
   },
   live: {
-    summary: '2,000 wallboards over WebSocket, compared with NATS; the cost of one changed field',
+    summary: '500 and 2,000 wallboards over WebSocket, compared with NATS; the cost of one changed field',
     load: async () => (await import('./live.js')).live,
   },
   waits: {
