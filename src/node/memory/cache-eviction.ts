@@ -17,8 +17,10 @@
  *
  * With partitions, all stores of the node have one allowance together, and the one with the most values evicts.
  */
+import type { HasTime } from '../../base/steps.js';
 import type { Caches } from '../../store/caches/caches.js';
 import type { Engine } from '../../store/engine.js';
+import { timeFor } from '../runtime/work-clock.js';
 import { sumOver } from './budgets.js';
 import { type MemoryLimit, NEARLY_FULL, shareOf } from './memory-limit.js';
 import type { MemoryUse } from './process-memory.js';
@@ -29,9 +31,8 @@ const MARGIN = 0.05;
 const POLICY_LEAD = 0.01;
 /** Bytes to release before the time is checked again. */
 const BATCH_BYTES = 32 << 10;
-/** Time that evictions may take during a write, and between two turns of the event loop, in milliseconds. */
+/** Time that evictions may take during a write. */
 const WRITE_MS = 0.25;
-const TURN_MS = 4;
 
 export class CacheEviction {
   /** The stores of the node. The set changes as partitions move. */
@@ -54,33 +55,29 @@ export class CacheEviction {
 
   /** Must be called before a write that needs memory. */
   admit(): void {
-    this.#run(WRITE_MS);
+    this.run(timeFor(WRITE_MS));
   }
 
-  /** Must be called regularly: writes of other regions need memory as well. */
-  step(): void {
-    this.#run(TURN_MS);
-  }
-
-  /** Evicts values until the store is within its allowance, for at most about `ms`. */
-  #run(ms: number): void {
+  /** Evicts values until the store is within its allowance, while there is time. Returns whether more may have to go. */
+  run(hasTime: HasTime): boolean {
     const hasCaches = this.#engine.replica.caches !== undefined || this.#largestCache() !== undefined;
-    if (!hasCaches) return;
+    if (!hasCaches) return false;
     const { use } = this.#memory;
     if (use !== this.#lastMeasurement) {
       this.#updateAllowance(use);
       const spareBytes = sumOver(this.#engines, (one) => one.usedBytes - one.eviction.dataBytes);
       this.#engine.eviction.allowedBytes = this.#allowedBytes - spareBytes - POLICY_LEAD * use.limitBytes;
     }
-    if (this.#allowedBytes === Number.POSITIVE_INFINITY) return;
-    const end = performance.now() + ms;
+    if (this.#allowedBytes === Number.POSITIVE_INFINITY) return false;
     const exhausted: Caches[] = [];
-    do {
+    for (;;) {
       const excess = sumOver(this.#engines, ({ usedBytes }) => usedBytes) - this.#allowedBytes;
       const caches = excess > 0 ? this.#largestCache(exhausted) : undefined;
-      if (caches === undefined) return;
+      if (caches === undefined) return false;
+      // The time is checked only after progress, or else an exhausted cache could keep the others from their turn.
       if (!caches.evict(Math.min(excess, BATCH_BYTES))) exhausted.push(caches);
-    } while (performance.now() < end);
+      else if (!hasTime()) return true;
+    }
   }
 
   #largestCache(except?: readonly Caches[]): Caches | undefined {

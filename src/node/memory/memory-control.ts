@@ -14,6 +14,9 @@
  * Each copy of a partition has a control of its own, which shares the measurements and all budgets of its node's.
  */
 import { MerganserError } from '../../base/error.js';
+import { type HasTime, NO_TIME } from '../../base/steps.js';
+import { background, type BackgroundTask } from '../runtime/background.js';
+import { timeFor } from '../runtime/work-clock.js';
 import type { Engine } from '../../store/engine.js';
 import type { NodeLog } from '../runtime/log.js';
 import { type SpillKind, spillStoreIn } from './spill-store.js';
@@ -32,6 +35,8 @@ import { IdRoom } from './id-room.js';
 const COPIES_PAUSE_FACTOR = 20;
 /** `MemoryLimit.admit` reserves this many times the largest value for each write, which covers as many stores. */
 const STORES_PER_ALLOWANCE = 16;
+/** Time for releasing memory after each record that is loaded. */
+const LOADING_MS = 4;
 
 export interface MemoryControlOptions {
   /** `maxMemory` of the node. */
@@ -172,8 +177,7 @@ export class MemoryControl {
     if (!this.#isCopy) this.#totals.shrinkIfShort();
     // Many copies can step in one turn of the event loop, so each takes only as much time as a write.
     if (this.#isCopy) return this.#releaseSome();
-    this.#spill?.step();
-    this.#eviction.step();
+    if (this.#release(NO_TIME)) background.add(this.#releasing);
     if (!this.limit.isFull) return;
     // The node is full, so take memory back from snapshots. Limit their before-images (the earlier states of changed
     // data) to the amount that is always allowed, and give up copies of keys that may keep deleted data alive.
@@ -187,10 +191,7 @@ export class MemoryControl {
    */
   checkWhileLoading(): void {
     this.check();
-    if (this.#isCopy) {
-      this.#spill?.step();
-      this.#eviction.step();
-    }
+    this.#release(timeFor(LOADING_MS));
     const { limit } = this;
     // Room for 0 more bytes means that the node's safety reserve is still free.
     if (limit.hasRoomFor(0)) return;
@@ -228,6 +229,7 @@ export class MemoryControl {
   }
 
   close(): void {
+    background.delete(this.#releasing);
     this.#spill?.close();
     this.#spools.close();
     if (!this.#isCopy) return this.#workingSet.stop();
@@ -264,6 +266,15 @@ export class MemoryControl {
       replica.slots.shareCacheAmong(this.#engines.size);
     }
   }
+
+  /** Returns whether more is to be released. */
+  #release(hasTime: HasTime): boolean {
+    const mustSpill = this.#spill?.run(hasTime) === true;
+    return this.#eviction.run(hasTime) || mustSpill;
+  }
+
+  /** The writes of other regions take memory without releasing any. */
+  readonly #releasing: BackgroundTask = { run: (hasTime) => this.#release(hasTime), isOutrun: () => true };
 
   #releaseSome(): void {
     this.#spill?.admit();

@@ -9,8 +9,10 @@
  * Each write moves at least as much as it adds, so a fast writer becomes as slow as the disk instead of being refused.
  * With partitions, each store of the node moves the same share of its values.
  */
+import type { HasTime } from '../../base/steps.js';
 import { SpilledBytes } from '../../crdt/memory/spilled-bytes.js';
 import type { Engine } from '../../store/engine.js';
+import { timeFor } from '../runtime/work-clock.js';
 import type { SpillStore } from './spill-store.js';
 import { sumOver } from './budgets.js';
 import { type MemoryLimit, NEARLY_FULL, shareOf } from './memory-limit.js';
@@ -18,10 +20,9 @@ import type { MemoryUse } from './process-memory.js';
 
 /** Values move to disk until this share of the limit is in use. */
 const TARGET_SHARE = 0.55;
-/** Time that moving may take during a write, and between two turns of the event loop, in milliseconds. */
+/** Time that moving may take during a write. */
 const WRITE_MS = 0.25;
 const PAGES_PER_COMPACTION = 16;
-const TURN_MS = 4;
 /** Moving less than this is not worth a garbage collection. */
 const RELIEF_BYTES = 1 << 20;
 /** The write buffer of a partition's copy. The usual 2 MB would add up to more than small nodes have. */
@@ -67,7 +68,7 @@ export class Spill {
 
   /** Must be called before a write that needs memory. The write itself also moves values (`Slots.compact`). */
   admit(): void {
-    this.#run(WRITE_MS);
+    this.run(timeFor(WRITE_MS));
     if (this.#memory.isFullNow() && this.#moveExcess() >= RELIEF_BYTES) this.#memory.measureAfterRelease();
   }
 
@@ -75,35 +76,29 @@ export class Spill {
   #moveExcess(): number {
     const onDisk = (): number => sumOver(this.#all, (one) => one.#spilledBytes.diskBytes);
     const first = onDisk();
-    for (let last = -1; onDisk() > last; this.#run(WRITE_MS)) last = onDisk();
+    for (let last = -1; onDisk() > last; this.run(timeFor(WRITE_MS))) last = onDisk();
     return onDisk() - first;
   }
 
-  /** Must be called regularly: writes of other regions need memory as well. */
-  step(): void {
-    this.#run(TURN_MS);
-  }
-
-  /** Moves values to disk until the target is reached, for at most about `ms`. */
-  #run(ms: number): void {
+  /** Moves values to disk until the target is reached, while there is time. Returns whether more must move. */
+  run(hasTime: HasTime): boolean {
     const { use } = this.#memory;
     if (use !== this.#lastMeasurement) {
       const valueBytes = sumOver(this.#all, (one) => one.#engine.replica.slots.arena.bytes);
       for (const one of this.#all) one.#updateExcess(use, valueBytes);
     }
-    if (!this.#spilledBytes.isMemoryShort) return;
-    const end = performance.now() + ms;
-    for (const one of this.#all) one.#moveUntil(end);
+    return this.#spilledBytes.isMemoryShort && [...this.#all].some((one) => one.#move(hasTime));
   }
 
-  #moveUntil(end: number): void {
+  #move(hasTime: HasTime): boolean {
     const { slots } = this.#engine.replica;
     // The arena is the memory for values. While its `excessBytes` is positive, `compact` moves values to disk.
-    while (slots.arena.excessBytes > 0 && performance.now() < end) {
+    while (slots.arena.excessBytes > 0 && hasTime()) {
       slots.compact();
       // Moving a value has unpacked its cell.
       this.#engine.replica.pager.packSome(PAGES_PER_COMPACTION);
     }
+    return slots.arena.excessBytes > 0;
   }
 
   close(): void {

@@ -11,6 +11,7 @@
  *
  * All nodes of a process use the same clock, as they use the same event loop.
  */
+import type { HasTime } from '../../base/steps.js';
 import { performance } from './real-time.js';
 
 /** The longest share per turn for work that is not urgent. */
@@ -25,6 +26,12 @@ let stoppedAt: number | undefined;
 /** A monotonic clock in milliseconds that does not advance during background work. */
 export function foregroundNow(): number {
   return stoppedAt ?? performance.now() - backgroundMs;
+}
+
+/** For work that must be done at once, but only for about this long. */
+export function timeFor(ms: number): HasTime {
+  const end = performance.now() + ms;
+  return () => performance.now() < end;
 }
 
 /** Runs synchronous work that must not enlarge the share of other background work. */

@@ -53,7 +53,7 @@ it('a cache fills again after a shortage of memory, although the heap is now the
   const eviction = new CacheEviction(db, memory as MemoryLimit, false);
   const isKept = (): boolean => {
     db.register('cache:page').set(TEXT);
-    eviction.step();
+    eviction.admit();
     return db.register('cache:page').get() !== undefined;
   };
   expect(isKept()).toBe(false);
