@@ -3,7 +3,7 @@
  * crash without their data. The clients lose answers, and continue in another region. At the end all regions must show
  * exactly what the clients have counted, and nothing may be left of the ended sessions.
  */
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { ClientSession, type SessionConnection } from '../../src/node/service/session.js';
 import { ClientSessions } from '../../src/node/service/sessions.js';
 import { InternalErrors } from '../../src/node/runtime/internal-errors.js';
@@ -12,6 +12,7 @@ import { Engine } from '../../src/store/engine.js';
 import { MemberClusterView } from '../../src/sync/replication/cluster-view.js';
 import { Random } from '../../src/testing/random.js';
 import { ManualTimers } from '../../test/node/manual-timers.js';
+import { closeSessionsPromptly } from '../../test/node/service/prompt-closing.js';
 import { EPOCH_MS, Lab, type LabNode } from '../../test/sync/lab.js';
 import { extent, seeds } from '../runs.js';
 
@@ -249,9 +250,7 @@ class World {
 
 /** Returns the failure of the first failing world. */
 function run(worlds: readonly number[]): string | undefined {
-  // Sessions are closed in time slices. Stop their clock, so that a seed has the same result on a busy machine.
-  const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
-  onTestFinished(() => clock.mockRestore());
+  closeSessionsPromptly();
   for (const seed of worlds) {
     try {
       new World(Random.seeded(seed)).run();

@@ -5,8 +5,9 @@
  * Queued items no longer count towards the memory budget for connections. Their memory is still bounded, because each
  * new subscription or wait first calls `free` with its own size.
  */
+import type { HasTime } from '../../base/steps.js';
+import { background, type BackgroundTask } from './background.js';
 import type { InternalErrors } from './internal-errors.js';
-import { runInTurns, type TurnQueue } from './turn-queue.js';
 
 /** `add` frees this many items immediately. Most cleanups have fewer, and so never enter the queue. */
 const ITEMS_AT_ONCE = 32;
@@ -14,24 +15,23 @@ const ITEMS_AT_ONCE = 32;
 /** Each step frees one item, and yields its size in bytes. */
 export type Cleanup = Iterator<number, void>;
 
-export class CleanupQueue {
-  readonly #turns: TurnQueue;
+export class CleanupQueue implements BackgroundTask {
   readonly #internalErrors: InternalErrors;
   readonly #cleanups: Cleanup[] = [];
-  /** Whether `#drainInBackground` is scheduled or running. */
-  #isScheduled = false;
 
-  constructor(turns: TurnQueue, internalErrors: InternalErrors) {
-    this.#turns = turns;
+  constructor(internalErrors: InternalErrors) {
     this.#internalErrors = internalErrors;
   }
 
   add(cleanup: Cleanup): void {
     for (let i = 0; i < ITEMS_AT_ONCE; i++) if (cleanup.next().done === true) return;
     this.#cleanups.push(cleanup);
-    if (this.#isScheduled) return;
-    this.#isScheduled = true;
-    runInTurns(this.#turns, this.#drainInBackground());
+    background.add(this);
+  }
+
+  run(hasTime: HasTime): boolean {
+    for (const _ of this.drain()) if (!hasTime()) return true;
+    return false;
   }
 
   /** Frees queued items now, until at least `bytes` are freed or the queue is empty. */
@@ -53,10 +53,5 @@ export class CleanupQueue {
       this.#internalErrors.run(() => this.free(1));
       yield;
     }
-  }
-
-  *#drainInBackground(): Generator<void, void> {
-    yield* this.drain();
-    this.#isScheduled = false;
   }
 }

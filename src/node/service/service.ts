@@ -111,7 +111,7 @@ export class Service {
     this.slowLog = options.recorder.slowLog;
     this.#isReady = options.isReady;
     this.login = new Login(options.access, () => this.refusal);
-    this.topics = new Topics(options, this.turns);
+    this.topics = new Topics(options);
     this.sessions = new ClientSessions({ ...options, wall: options.store.replica.moment.now });
     this.#stopCounting = this.#countSharedMemory();
     this.#stopProbing = this.timers.after(PROBE_MS, () => this.#probeAndRefresh());

@@ -23,17 +23,17 @@
  * later, and only this process has served it. If the responsible node ends meanwhile, or has no room for the session in
  * its list, a sweep closes it again (result-window.ts). A sum for an expired counter waits until that counter is removed or extended.
  */
-import { LATER, type Steps } from '../../base/steps.js';
+import { type HasTime, LATER, type Steps } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
+import { background, type BackgroundTask } from '../runtime/background.js';
 import type { InternalErrors } from '../runtime/internal-errors.js';
 import type { Timers } from '../runtime/timers.js';
 import type { ClientSession } from './session.js';
 
 /** Interval between two checks whether all members have the mark, and the pause after an error. */
 const INTERVAL_MS = 1000;
-/** The maximum work in one turn of the event loop, and the pause before the next such time slice. */
-const SLICE_MS = 5;
-const SLICE_PAUSE_MS = 1;
+/** The pause of a pass that must wait for other work. */
+const LATER_MS = 1;
 
 interface Closing {
   readonly session: ClientSession;
@@ -41,7 +41,7 @@ interface Closing {
   dot: number;
 }
 
-export class SessionClosing {
+export class SessionClosing implements BackgroundTask {
   readonly #store: Engine;
   readonly #timers: Timers;
   readonly #internalErrors: InternalErrors;
@@ -50,7 +50,7 @@ export class SessionClosing {
   readonly #closings = new Map<string, Closing>();
   /** The running pass over them. */
   #pass: Steps<void> | undefined;
-  /** Cancels the scheduled call of `#runSlice`; undefined if none is scheduled. */
+  /** Ends the pause; undefined if there is none. */
   #cancelNext: (() => void) | undefined;
 
   /** @param maxWaiting the budget of sessions that wait for other nodes */
@@ -65,29 +65,36 @@ export class SessionClosing {
   close(session: ClientSession): void {
     session.close();
     this.#closings.set(session.id, { session, dot: this.#store.dot });
-    this.#runAfter(0);
+    this.#pause(0);
   }
 
   stop(): void {
     this.#cancelNext?.();
+    background.delete(this);
   }
 
-  /** Schedules `#runSlice`, unless it is already scheduled. */
-  #runAfter(ms: number): void {
+  /** Continues the pass until it ends, must wait for other work, or the time is over. */
+  run(hasTime: HasTime): boolean {
+    const pass = (this.#pass ??= this.#finishAll());
+    for (let step = pass.next(); step.done !== true; step = pass.next()) {
+      if (step.value === LATER) return this.#pause(LATER_MS);
+      if (!hasTime()) return true;
+    }
+    this.#pass = undefined;
+    return this.#closings.size > 0 && this.#pause(INTERVAL_MS);
+  }
+
+  /** Clients can end sessions faster than they are finished. */
+  isOutrun(): boolean {
+    return true;
+  }
+
+  #pause(ms: number): false {
     this.#cancelNext ??= this.#timers.after(ms, () => {
       this.#cancelNext = undefined;
-      this.#runSlice();
+      background.add(this);
     });
-  }
-
-  /** Continues the pass until it ends, must wait for other work, or the time slice is over. */
-  #runSlice(): void {
-    const end = performance.now() + SLICE_MS;
-    const pass = (this.#pass ??= this.#finishAll());
-    for (let step = pass.next(); step.done !== true; step = pass.next())
-      if (step.value === LATER || performance.now() >= end) return this.#runAfter(SLICE_PAUSE_MS);
-    this.#pass = undefined;
-    if (this.#closings.size > 0) this.#runAfter(INTERVAL_MS);
+    return false;
   }
 
   /** Finishes the sessions that are past step 2. One that fails is tried again in the next pass. */

@@ -3,29 +3,28 @@
  * When its session ends, the gauge must fall by 3.
  *
  * Usually a share is removed at once. But a client can have a hundred thousand shares, and thousands of clients can end
- * at once. So time is divided into slices of a few milliseconds, each slice removes at most SLICE_QUOTA, and further
- * shares wait for the next slice.
+ * at once. So only QUOTA shares are removed at once, and further ones in the background, which renews the quota.
  *
  * Removal can fail if the key was concurrently created as another type elsewhere; it is then retried until the conflict
  * is resolved. Each share is handled independently, and errors are never thrown, because no caller would handle them.
  */
+import type { HasTime } from '../../base/steps.js';
 import type { Share } from '../../store/data-type.js';
+import { background, type BackgroundTask } from '../runtime/background.js';
 import type { InternalErrors } from '../runtime/internal-errors.js';
 import type { NodeLog } from '../runtime/log.js';
 import type { Timers } from '../runtime/timers.js';
 
-/** The number of small shares that one slice removes. */
-const SLICE_QUOTA = 1000;
-/** A large share is removed in parts. Each part counts as this many small shares towards SLICE_QUOTA. */
+/** The number of small shares that are removed at once. */
+const QUOTA = 1000;
+/** A large share is removed in parts. Each part counts as this many small shares towards QUOTA. */
 const PART_COST = 250;
 /** A failed removal counts as this many small shares, because it also creates an error and writes to the log. */
 const FAILURE_COST = 10;
-/** Time between two slices. */
-const SLICE_INTERVAL_MS = 5;
 /** The pause after a failed removal. */
 const RETRY_MS = 60_000;
 
-export class ShareRemoval {
+export class ShareRemoval implements BackgroundTask {
   readonly #timers: Timers;
   readonly #log: NodeLog;
   readonly #internalErrors: InternalErrors;
@@ -33,12 +32,9 @@ export class ShareRemoval {
   readonly #retries = new Map<Share, () => void>();
   /** The session of each share that it could restore. */
   readonly #sessions = new WeakMap<Share, string>();
-  /** Shares for the next slices. */
-  #waiting: [key: string, share: Share][] = [];
-  /** The unused quota of the current slice. */
-  #quotaLeft = 0;
-  /** Cancels the timer that ends the current slice; undefined if no slice is running. */
-  #cancelSliceTimer: (() => void) | undefined;
+  /** The keys of the shares that wait, oldest first. */
+  readonly #waiting = new Map<Share, string>();
+  #quotaLeft = QUOTA;
 
   constructor(timers: Timers, log: NodeLog, internalErrors: InternalErrors) {
     this.#timers = timers;
@@ -49,15 +45,29 @@ export class ShareRemoval {
   /** Removes the share of a key, now or as soon as possible. */
   remove(key: string, share: Share, session?: string): void {
     if (session !== undefined) this.#sessions.set(share, session);
-    this.#waiting.push([key, share]);
-    if (this.#cancelSliceTimer === undefined) this.#beginSlice();
-    // If no earlier share waits, the present slice may have room for this one.
-    else if (this.#waiting.length === 1) this.#continueSlice();
+    if (this.#waiting.size === 0 && this.#quotaLeft > 0) this.#tryToEnd(key, share);
+    else this.#waiting.set(share, key);
+    background.add(this);
+  }
+
+  run(hasTime: HasTime): boolean {
+    for (const [share, key] of this.#waiting) {
+      this.#waiting.delete(share);
+      this.#tryToEnd(key, share);
+      if (!hasTime()) return true;
+    }
+    this.#quotaLeft = QUOTA;
+    return false;
+  }
+
+  /** Clients can end faster than their shares are removed. */
+  isOutrun(): boolean {
+    return true;
   }
 
   /** Removes the waiting shares of a session now, because they would otherwise take those that it restores along. */
   finish(session: string): void {
-    for (const [key, share] of this.#waiting) if (this.#sessions.get(share) === session) this.#endWhole(key, share);
+    for (const [share, key] of this.#waiting) if (this.#sessions.get(share) === session) this.#endWhole(key, share);
   }
 
   #endWhole(key: string, share: Share): void {
@@ -79,30 +89,13 @@ export class ShareRemoval {
     else this.remove(key, share);
   }
 
-  #beginSlice(): void {
-    this.#quotaLeft = SLICE_QUOTA;
-    this.#cancelSliceTimer = this.#timers.after(SLICE_INTERVAL_MS, () => {
-      this.#cancelSliceTimer = undefined;
-      if (this.#waiting.length > 0) this.#beginSlice();
-    });
-    this.#continueSlice();
-  }
-
-  /** Removes waiting shares until the quota of the current slice is used up. */
-  #continueSlice(): void {
-    let count = 0;
-    for (; count < this.#waiting.length && this.#quotaLeft > 0; count++)
-      this.#tryToEnd(...(this.#waiting[count] as [string, Share]));
-    this.#waiting = this.#waiting.slice(count);
-  }
-
   /** Makes one attempt to remove a share, and charges it to the quota. Schedules a retry if the attempt fails. */
   #tryToEnd(key: string, share: Share): void {
     try {
       // `end` removes only a part of a large share. The rest goes to the end of the queue.
       if (!share.isEmpty || !this.#sessions.has(share)) share.end();
       this.#quotaLeft -= share.isEmpty ? 1 : PART_COST;
-      if (!share.isEmpty) this.#waiting.push([key, share]);
+      if (!share.isEmpty) this.#waiting.set(share, key);
     } catch (error) {
       this.#quotaLeft -= FAILURE_COST;
       const { code } = this.#internalErrors.report(error);
@@ -121,8 +114,7 @@ export class ShareRemoval {
   }
 
   stop(): void {
-    this.#cancelSliceTimer?.();
-    this.#cancelSliceTimer = undefined;
+    background.delete(this);
     for (const cancel of this.#retries.values()) cancel();
   }
 }

@@ -42,7 +42,6 @@ import { followCollection, isCollectionRead, readCollection } from './collection
 import { performRead } from './operations.js';
 import { Target, targetBytes } from './target.js';
 import { type Subscriber, TopicSubscribers } from './topic-subscribers.js';
-import { TurnQueue } from '../runtime/turn-queue.js';
 import { RowList, rowsIn } from './live/row-list.js';
 import type { View } from './live/sorted-view.js';
 import { validityOf } from './live/validity.js';
@@ -437,8 +436,8 @@ export class Topics {
   /** Removes the subscribers of closed connections. */
   readonly cleanups: CleanupQueue;
 
-  constructor(host: TopicHost, turns: TurnQueue = new TurnQueue()) {
-    this.cleanups = new CleanupQueue(turns, host.internalErrors);
+  constructor(host: TopicHost) {
+    this.cleanups = new CleanupQueue(host.internalErrors);
     this.#host = host;
   }
 

@@ -2,9 +2,10 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { SessionClosing } from '../../../src/node/service/session-closing.js';
 import { ShareRemoval } from '../../../src/node/service/share-removal.js';
+import { NO_TIME } from '../../../src/base/steps.js';
 import { ManualTimers } from '../manual-timers.js';
 
-it('failed removals of shares use up a time slice', () => {
+it('failed removals of shares use up a time slice', async () => {
   const timers = new ManualTimers();
   const removal = new ShareRemoval(timers, { warn: vi.fn() } as never, { report: () => ({}) } as never);
   const end = vi.fn(() => {
@@ -12,8 +13,9 @@ it('failed removals of shares use up a time slice', () => {
   });
   for (let i = 0; i < 150; i++) removal.remove(`key ${i}`, { isEmpty: false, end });
   expect(end).toHaveBeenCalledTimes(100);
-  timers.pass(5);
-  expect(end).toHaveBeenCalledTimes(150);
+  removal.run(NO_TIME);
+  expect(end).toHaveBeenCalledTimes(101);
+  await vi.waitFor(() => expect(end).toHaveBeenCalledTimes(150));
 });
 
 const aStore = (takeOverSums) => ({
@@ -22,7 +24,7 @@ const aStore = (takeOverSums) => ({
 });
 const aSession = (id, deleteWindow) => ({ id, isClosedHere: true, close: vi.fn(), refresh: vi.fn(), deleteWindow });
 
-it('sessions with few sums use up a time slice', () => {
+it('sessions with few sums use up a time slice', async () => {
   let removed = 0;
   // Each removal takes a millisecond.
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => removed);
@@ -31,12 +33,12 @@ it('sessions with few sums use up a time slice', () => {
   const closing = new SessionClosing(aStore(() => true) as never, timers, {} as never, 100);
   for (let i = 0; i < 10; i++) closing.close(aSession(i, () => removed++) as never);
   timers.pass(0);
-  expect(removed).toBe(5);
-  timers.pass(1);
-  expect([removed, timers.size]).toEqual([10, 0]);
+  await new Promise(setImmediate);
+  expect(removed).toBe(1);
+  await vi.waitFor(() => expect([removed, timers.size]).toEqual([10, 0]));
 });
 
-it('the removal of a session is repeated if it fails', ({ onTestFinished }) => {
+it('the removal of a session is repeated if it fails', async ({ onTestFinished }) => {
   // No time slice may end early.
   const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
   onTestFinished(() => clock.mockRestore());
@@ -47,6 +49,8 @@ it('the removal of a session is repeated if it fails', ({ onTestFinished }) => {
   const closing = new SessionClosing(aStore(() => true) as never, timers, { reportTask: vi.fn() } as never, 100);
   closing.close(aSession('one', remove) as never);
   timers.pass(0);
+  await new Promise(setImmediate);
   timers.pass(1000);
+  await new Promise(setImmediate);
   expect([remove.mock.calls.length, timers.size]).toEqual([2, 0]);
 });

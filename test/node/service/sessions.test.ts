@@ -1,4 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
+import { NO_TIME } from '../../../src/base/steps.js';
+import { background } from '../../../src/node/runtime/background.js';
 import { MAX_EXACTLY_ONCE_SESSIONS } from '../../../src/base/limits.js';
 import type { ClientSession, SessionConnection } from '../../../src/node/service/session.js';
 import { ClientSessions } from '../../../src/node/service/sessions.js';
@@ -13,6 +15,7 @@ import { blankOperation } from '../../../src/protocol/operands.js';
 import { Replicator } from '../../../src/sync/replicator.js';
 import { replicate } from '../../../property-tests/store/exchange.js';
 import { ManualTimers } from '../manual-timers.js';
+import { closeSessionsPromptly } from './prompt-closing.js';
 import { testIdentity } from '../../../src/testing/identity.js';
 
 class Carrier implements SessionConnection {
@@ -26,6 +29,7 @@ class Carrier implements SessionConnection {
 const SESSION = 'a-session-of-some-length';
 
 function setUp(): { store: Engine; timers: ManualTimers; sessions: ClientSessions; calls: Target } {
+  closeSessionsPromptly();
   const timers = new ManualTimers();
   const wall = (): number => 1_795_000_000_000 + timers.now;
   const store = new Engine({ node: 'us-1', incarnation: 1, clock: wall });
@@ -448,7 +452,7 @@ describe("a client's session", () => {
   });
 
   it('removes many gauges and members in slices', () => {
-    const { store, timers, sessions } = setUp();
+    const { store, sessions } = setUp();
     const carrier = new Carrier();
     const { session } = sessions.find(SESSION);
     sessions.attach(session, carrier);
@@ -456,15 +460,17 @@ describe("a client's session", () => {
     const room = new Target('presence', 'room', {});
     for (let i = 0; i < 2000; i++)
       session.writeShare(room, { ...blankOperation(), code: Op.presence.join, name: `m${i}`, value: i });
-    const idle = timers.size;
     const left: [number, number][] = [];
     const count = (): void => void left.push([store.keys('gauge').length, store.presence('room').count()]);
     sessions.close(session, carrier);
-    for (count(); timers.size > idle; count()) timers.pass(5);
+    const [task] = vi.mocked(background).add.mock.lastCall!;
+    for (count(); task.run(NO_TIME);) if (store.keys('gauge').length === 0) count();
     expect(left).toEqual([
       [500, 2000],
+      [0, 2000],
+      [0, 1500],
       [0, 1000],
-      [0, 0],
+      [0, 500],
       [0, 0],
     ]);
   });

@@ -83,7 +83,7 @@ export class WaitingClients {
   constructor(store: Engine, turns: TurnQueue, internalErrors: InternalErrors) {
     this.#store = store;
     this.#turns = turns;
-    this.#cleanups = new CleanupQueue(turns, internalErrors);
+    this.#cleanups = new CleanupQueue(internalErrors);
   }
 
   /** Whether `serve` has work to do. */

@@ -98,7 +98,7 @@ export class Channels {
   constructor(store: Engine, timers: Timers, turns: TurnQueue, internalErrors: InternalErrors, maxQueuedBytes: number) {
     this.#store = store;
     this.#turns = turns;
-    this.#cleanups = new CleanupQueue(turns, internalErrors);
+    this.#cleanups = new CleanupQueue(internalErrors);
     this.#maxQueuedBytes = maxQueuedBytes;
     const logs = new MessageLogs(store, timers);
     this.outbox = new MessageOutbox(logs);
