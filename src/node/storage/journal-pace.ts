@@ -12,9 +12,7 @@ export const RUN_MS = 4;
 const SHARE_OF_AGE = 1 / 20;
 /** Pause between the runs of a large group, in milliseconds. */
 export const PAUSE_MS: number = 2 * RUN_MS;
-/** The pause between the runs of a checkpoint, and their least length. A client so waits a fraction of a millisecond. */
-export const CHECKPOINT_PAUSE_MS = 1;
-const MIN_CHECKPOINT_RUN_MS = 0.3;
+const MIN_CHECKPOINT_RUN_MS = 0.1;
 /** The pause after a group is this multiple of its encoding time, so the journal takes about 5% of the CPU time. */
 const GROUP_PAUSE_FACTOR = 20;
 /** Caps the pause after a group, so that a killed process loses only its last milliseconds of writes. */
@@ -24,7 +22,6 @@ export class JournalPace {
   readonly #now: () => number;
   /** The end of the last run. */
   #encodedAt = 0;
-  #lastPauseMs = 0;
   #groupBegan = 0;
   #nextGroupAt = Number.NEGATIVE_INFINITY;
 
@@ -48,24 +45,21 @@ export class JournalPace {
   beginRun(isNewGroup: boolean): number {
     const now = this.#now();
     if (isNewGroup) this.#groupBegan = now;
-    this.#lastPauseMs = now - this.#encodedAt;
     const groupAgeMs = now - this.#groupBegan;
-    return Math.max(RUN_MS, Math.min(this.#lastPauseMs, groupAgeMs * SHARE_OF_AGE));
+    return Math.max(RUN_MS, Math.min(now - this.#encodedAt, groupAgeMs * SHARE_OF_AGE));
   }
 
   /**
    * Returns how long this run may encode a checkpoint, the copy of all data that will replace the journal's older files.
    * Each run first appends new changes to the current file, and then continues the checkpoint.
    *
-   * The checkpoint gets half of the preceding pause, up to RUN_MS, so long turns of the event loop do not starve it. It
-   * also gets twice the time of the changes. It has to contain them too, so it must outpace them. Until it is complete,
-   * no tombstone can be dropped.
+   * Most of the checkpoint is encoded in the background. A run adds twice the time of the changes: the checkpoint has to
+   * contain them too, so it must outpace them. Until it is complete, no tombstone can be dropped.
    * @param changesMs the time spent on encoding the changes
    * @param budgetMs the time that was allowed for the changes
    */
   budgetOfCheckpoint(changesMs: number, budgetMs: number): number {
-    const ownMs = Math.min(RUN_MS, Math.max(MIN_CHECKPOINT_RUN_MS, (this.#lastPauseMs * RUN_MS) / PAUSE_MS));
-    return ownMs + 2 * Math.min(changesMs, budgetMs);
+    return Math.max(MIN_CHECKPOINT_RUN_MS, 2 * Math.min(changesMs, budgetMs));
   }
 
   /** Records that changes were encoded and handed to the disk from `began` until now. */

@@ -24,7 +24,7 @@
  *   `synced`                    confirmed by `fsync`; survives a loss of power
  *
  * Changes go to the *current* file. A checkpoint is written in slices beside that file, and replaces it when complete,
- * without a fork, a pause or a second copy in memory.
+ * without a fork, a pause or a second copy in memory. Most of it is encoded in the background (runtime/background.ts).
  *
  * If the disk fails, the node continues in memory. A file with a failed write or `fsync` is never trusted again: as
  * soon as the disk accepts data, a new checkpoint is written to a new file.
@@ -42,11 +42,12 @@ import { MerganserError } from '../../base/error.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import type { DiskPort } from '../../sync/options.js';
+import { background, type BackgroundTask } from '../runtime/background.js';
 import type { Timers } from '../runtime/timers.js';
 import { runAsBackground } from '../runtime/work-clock.js';
 import type { FsyncPolicy } from '../runtime/fsync-policy.js';
 import { JournalFiles, type JournalFilesOptions } from './journal-files.js';
-import { CHECKPOINT_PAUSE_MS, JournalPace, PAUSE_MS } from './journal-pace.js';
+import { JournalPace, PAUSE_MS } from './journal-pace.js';
 import { ignoreErrors, type OpenJournal } from './open-journal.js';
 import type { Recovered } from './recovery.js';
 import { isOutOfRoom, isOverQuota } from './volume.js';
@@ -202,16 +203,13 @@ export class Journal implements DiskPort {
     if (!mustContinue) return;
     if (this.#cannotEncode) this.#stepAfter(PAUSE_MS);
     else if (this.#skipsNextPause) this.step();
-    else this.#stepAfter(this.#pauseMs);
+    else this.#stepAfter(this.#isUrgent ? 0 : PAUSE_MS);
   }
 
-  /** Only a checkpoint beside an idle current file has short runs. All longer runs need longer pauses. */
-  get #pauseMs(): number {
-    const { checkpoint, current, isRoomReserved, isShortOfRoom } = this.#files;
-    if (this.#isUrgent) return 0;
-    const hasShortRuns = checkpoint !== undefined && current?.writer.isBusy === false;
-    return hasShortRuns && !isRoomReserved && !isShortOfRoom ? CHECKPOINT_PAUSE_MS : PAUSE_MS;
-  }
+  /** Encodes the checkpoint between the runs, which append the result. */
+  readonly #checkpointing: BackgroundTask = {
+    run: (hasTime) => !this.#isClosed && this.#files.checkpoint?.encodeAhead(hasTime, this.#options.now) === true,
+  };
 
   /**
    * Whether the replica is in the middle of an atomic change that takes many steps: merging a large batch of changes
@@ -391,7 +389,7 @@ export class Journal implements DiskPort {
       if (isOutOfRoom(error) && (await this.#files.postpone(checkpoint, isOverQuota(error)))) return;
       throw error;
     }
-    if (!checkpoint.isComplete) return;
+    if (!checkpoint.isComplete) return background.add(this.#checkpointing);
     await this.#files.adopt(checkpoint);
     this.#noteSynced(checkpoint.written);
   }

@@ -12,6 +12,7 @@
 import { randomUUID } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { BRIEF_STATES } from '../../base/protocol-version.js';
+import type { HasTime } from '../../base/steps.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica.js';
 import { requiredProtocol } from '../../store/writes/version-gate.js';
@@ -39,6 +40,9 @@ const MAX_SLICES_IN_LAST_STEP = 16;
  * encoded. With fewer messages, the clients could write faster than the journal on a busy machine.
  */
 const URGENT_MESSAGES = 4;
+/** The length of the messages of `encodeAhead`, as a part of a slice, and the most bytes that they may take together. */
+const AHEAD_SLICES = 1 / 16;
+const MAX_AHEAD_BYTES = 1 << 20;
 
 /** Encoded changes. With them, the file has every write up to the version vector `top`. */
 interface EncodedChanges {
@@ -64,6 +68,8 @@ export class OpenJournal {
   #markedBytes = 0;
   /** When `encode` last added a sync mark. */
   #markedAt = Number.NEGATIVE_INFINITY;
+  /** The records of `encodeAhead`, with which the result of the next `encode` begins. */
+  #ahead: { parts: Uint8Array[]; bytes: number } = { parts: [], bytes: 0 };
 
   private constructor(
     number: number,
@@ -146,9 +152,10 @@ export class OpenJournal {
     const budgetFactor = budgetMs / RUN_MS;
     const maxBytes = Math.min(budgetFactor * BYTES_PER_RUN, MAX_BYTES);
     const slices = Math.min(budgetFactor, MAX_SLICES_IN_LAST_STEP);
-    const isMarkDue = this.#syncedBytes > this.#markedBytes && began - this.#markedAt >= MARK_MS;
-    const parts: Uint8Array[] = [];
-    let bytes = 0;
+    let isMarkDue = this.#syncedBytes > this.#markedBytes && began - this.#markedAt >= MARK_MS;
+    const { parts } = this.#ahead;
+    let { bytes } = this.#ahead;
+    this.#ahead = { parts: [], bytes: 0 };
     let messages = 0;
     const mayContinue = (): boolean => now() - began < budgetMs || (writer.isUrgent && messages < URGENT_MESSAGES);
     do {
@@ -158,7 +165,8 @@ export class OpenJournal {
       if (message === undefined) break;
       if (message.length === 0) continue;
       // A due sync mark precedes the first message, so an idle journal writes no marks.
-      if (isMarkDue && parts.length === 0) {
+      if (isMarkDue) {
+        isMarkDue = false;
         this.#markedAt = began;
         parts.push(...this.#encodeMark());
         bytes += MARK_RECORD_BYTES;
@@ -169,6 +177,22 @@ export class OpenJournal {
       // waiting for the last one.
     } while (writer.hasQueuedMessages || (bytes < maxBytes && mayContinue()));
     return { parts, bytes, top: writer.top };
+  }
+
+  /**
+   * Continues the first pass of a large group, also while the disk is busy. Only `encode` ends the group, so that a
+   * checkpoint is never older than the file that it replaces. Returns whether it could continue now.
+   */
+  encodeAhead(hasTime: HasTime, now: () => number): boolean {
+    const ahead = this.#ahead;
+    do {
+      const message = ahead.bytes < MAX_AHEAD_BYTES ? this.writer.nextOfFirstPass(now(), AHEAD_SLICES) : undefined;
+      if (message === undefined) return false;
+      if (message.length === 0) continue;
+      ahead.parts.push(...this.#records.encode(message));
+      ahead.bytes += RECORD_OVERHEAD_BYTES + message.length;
+    } while (hasTime());
+    return true;
   }
 
   async append({ parts, bytes, top }: EncodedChanges): Promise<void> {

@@ -215,6 +215,17 @@ export class JournalWriter {
     return this.#encodeSingleFrame() ?? this.#beginLargeFrame(now);
   }
 
+  /**
+   * Like `next`, but only within the first pass of a large frame, so it changes neither `top` nor `isComplete`.
+   * Returns undefined at all other times.
+   */
+  nextOfFirstPass(now: number, slices: number): Uint8Array | undefined {
+    const transfer = this.#transfer;
+    if (transfer === undefined || transfer.isRepeating || transfer.remaining <= this.#maxCells()) return undefined;
+    if (this.hasQueuedMessages || this.#replica.unmergedCells > 0 || this.#hasUnrecordedRemovals) return undefined;
+    return this.#encodeChunk(transfer, now, slices);
+  }
+
   /** Unregisters the writer's callbacks from the replica. */
   close(): void {
     this.#replica.onDrop.delete(this.#forgetDropped);

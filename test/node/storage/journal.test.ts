@@ -289,7 +289,9 @@ describe('a checkpoint', () => {
       now += all[3] / 500;
       return encodeChunk.apply(this, all);
     });
-    onTestFinished(() => chunks.mockRestore());
+    const origin = performance.now();
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => origin + now);
+    onTestFinished(() => [chunks, clock].forEach((spy) => spy.mockRestore()));
     const runsMs: number[] = [];
     while (machine.journal.status.checkpoint !== undefined) {
       const began = ++now;
@@ -298,6 +300,24 @@ describe('a checkpoint', () => {
     }
     // The last step has a whole slice, so that the checkpoint can end while clients write.
     expect([runsMs.length > 20, Math.max(...runsMs.slice(0, -1)) < 1]).toEqual([true, true]);
+  });
+
+  it('continues in the background, but ends only with the writes of the journal', async () => {
+    const disk = new FailingDisk(Random.seeded(1));
+    const machine = await Machine.start(disk, { checkpointBytes: 0 });
+    const { store, journal } = machine;
+    await machine.settle();
+    fill(machine, 20_000);
+    await journal.save();
+    await machine.turn();
+    // The timers of the journal do not fire here.
+    await vi.waitFor(() => expect(journal.status.checkpoint).toBeGreaterThan(0.85));
+    store.increment('calls 0');
+    await journal.save();
+    await machine.settle();
+    expect(journal.status).toMatchObject({ checkpoint: undefined, problem: undefined });
+    const restarted = (await Machine.start(disk.restarted())).store;
+    expect([restarted.counter('calls 0').value(), restarted.replica.keyCounts.total]).toEqual([2, 20_000]);
   });
 });
 
