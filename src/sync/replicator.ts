@@ -275,8 +275,9 @@ export class Replicator {
   /**
    * Must be called after local writes and at least every STALL_MS: sends frames and acknowledgements, and detects
    * failures.
+   * @param scrubs false if the caller calls `runScrub` itself
    */
-  tick(now: number): void {
+  tick(now: number, scrubs = true): void {
     const { replica } = this.#store;
     this.membership.size.update(this.#sender.peerCount);
     this.#clusterView.tick(now);
@@ -295,7 +296,15 @@ export class Replicator {
     this.membership.tick(now);
     this.inquiries.tick(now);
     if (this.receiver.freedValues.blocker === undefined) this.scrub.tick(now);
+    if (scrubs) this.runScrub(now, ALWAYS);
     this.#cleanUpClosedLinks();
+  }
+
+  /** Reads cells for the comparisons with peers. Returns whether more can be read now. */
+  runScrub(now: number, hasTime: HasTime): boolean {
+    if (this.receiver.freedValues.blocker !== undefined) return false;
+    this.scrub.run(now, hasTime);
+    return this.scrub.hasWork;
   }
 
   /** Must be called in place of a skipped `tick`. The gap would otherwise count as a stall, and extend the timeouts. */

@@ -45,6 +45,7 @@ import type { Transport, TransportEvents } from './peers/transport.js';
 import type { Journal } from '../storage/journal.js';
 import type { MemberFile } from '../storage/member-file.js';
 import { Housekeeping, type HousekeepingOptions } from './housekeeping.js';
+import { background, type BackgroundTask } from '../runtime/background.js';
 import { foregroundNow, runAsBackground, shareOfLargeFrames } from '../runtime/work-clock.js';
 import { thisThread } from '../runtime/this-thread.js';
 import { ACK, CHUNK, FRAME, RELAY } from '../../sync/wire/message.js';
@@ -190,6 +191,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     this.#options.group?.remove(this);
     this.copies?.setHost(undefined);
     this.#housekeeping.stop();
+    background.delete(this.#scrubbing);
   }
 
   /**
@@ -207,9 +209,23 @@ export class Driver implements TransportEvents, GroupedDriver {
     const keepsHouse = runAsBackground(() => (group === undefined ? this.#sendAndPace(dueAt) : this.#sendChanges()));
     if (keepsHouse) this.#options.maintain?.();
     this.#notify();
-    // The scrub compares replicas, a little in each step. Skip the pause if a caller waits for it.
-    if (replicator.scrub.hasUrgentWork) this.#immediateStep ??= setImmediate(() => this.step());
+    const { scrub } = replicator;
+    const scrubs = scrub.isUrgent || scrub.canStartRequest || (keepsHouse && scrub.hasWork);
+    if (scrubs && !this.isStopped) background.add(this.#scrubbing);
   }
+
+  /** The longer a comparison takes, the more cells it must leave out because they were written meanwhile. */
+  readonly #scrubbing: BackgroundTask = {
+    run: (hasTime) => {
+      const { replicator } = this.#options;
+      const hasMore = replicator.runScrub(this.now(), hasTime);
+      this.#carryOutOutputs();
+      // The next requested comparison starts in a step.
+      if (replicator.scrub.canStartRequest) this.wake();
+      return hasMore && !this.#isStopped;
+    },
+    isOutrun: () => this.#options.replicator.scrub.isUrgent,
+  };
 
   /** The result is that of `#sendChanges`. */
   #sendAndPace(dueAt: number): boolean {
@@ -231,7 +247,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     const { store, replicator, group, isAwaited } = this.#options;
     const keepsHouse = this.#housekeeping.beginStep();
     if (group === undefined) replicator.urgency.update(store.isFollowed || isAwaited?.() !== false, this.now());
-    replicator.tick(this.now());
+    replicator.tick(this.now(), /* scrubs */ false);
     if (this.#confirmer !== undefined) replicator.barriers.requestConfirmation(this.#confirmer);
     this.#confirmer = undefined;
     this.#carryOutOutputs();
@@ -298,7 +314,7 @@ export class Driver implements TransportEvents, GroupedDriver {
     const { replicator, store } = this.#options;
     this.#awaitedDot = store.dot;
     runAsBackground(() => {
-      replicator.tick(this.now());
+      replicator.tick(this.now(), /* scrubs */ false);
       // The other copies would acknowledge the writes only in their next steps.
       for (const member of replicator.membership.members.others()) replicator.barriers.requestConfirmation(member);
       this.#carryOutOutputs();

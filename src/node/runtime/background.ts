@@ -1,7 +1,8 @@
 /**
- * Runs the work that no client waits for, such as removing expired keys, in *slices* between the turns of the event
- * loop. All tasks of a process share one slice per turn. A request therefore waits a fraction of a millisecond, while
- * an idle node, whose turns follow each other at once, gives the tasks all its time (but see `restBetweenSlices`).
+ * Runs the work that no client waits for, such as expiry, checkpoints and the scrub, in *slices* between the turns of
+ * the event loop. All tasks of a process share one slice per turn. A request therefore waits a fraction of a
+ * millisecond, while an idle node, whose turns follow each other at once, gives the tasks all its time (but see
+ * `restBetweenSlices`).
  *
  * Long turns get longer slices. The slice of a task that writers outrun also grows with the age of its backlog, which
  * slows the writers down until the task keeps up. Example: an application writes documents with a `ttl` for 20 ms per

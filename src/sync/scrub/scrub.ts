@@ -21,10 +21,11 @@
  * guess.
  *
  * A node takes part in at most two comparisons at a time: `#startedHere` (requester.ts) and `#startedByPeer`
- * (responder.ts). `tick` advances both and starts the next one, `receive` passes messages to them, and `agreement`
- * reports the last result for `status`.
+ * (responder.ts). `tick` starts and ends them, `run` reads their cells, `receive` passes messages to them, and
+ * `agreement` reports the last result for `status`.
  */
 import type { Reader } from '../../base/bytes.js';
+import type { HasTime } from '../../base/steps.js';
 import { fromUtf8 } from '../../base/text.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import { type CellPath, type ReadableName, readableNameOf } from '../../store/cells/cell-path.js';
@@ -42,8 +43,10 @@ import { listNames } from './name-list.js';
 
 /** Speed of comparisons in the background. */
 const CELLS_PER_MS = 10;
-/** Cells per step of an *urgent* comparison, one that an operator has requested. */
-const URGENT_CELLS = 4_000;
+/** The most cells that a comparison saves up, or reads in one call. */
+const MAX_CELLS = 4_000;
+/** Cells that are read before the time is checked again. */
+const PORTION_CELLS = 100;
 /** A comparison is given up if the other side sends nothing for this long, plus the time needed to read all cells. */
 const TIMEOUT_MS = 60_000;
 /** If nothing was written since the last comparison, the next one is delayed by this factor. */
@@ -92,6 +95,8 @@ interface Running {
   readonly request: RequestedComparison | undefined;
   /** The start of the timeout: when the other side last sent a message, or this side last read a long cell. */
   activeAt: number;
+  /** The cells that it may read now. An urgent comparison has no limit. */
+  allowedCells: number;
 }
 
 export class Scrub {
@@ -137,9 +142,18 @@ export class Scrub {
     if (this.#startedHere?.request === request) this.#startedHere.comparison.cancel('the request was withdrawn');
   }
 
-  /** Whether `tick` should be called again at once, because a requested comparison can start or continue. */
-  get hasUrgentWork(): boolean {
-    if (this.#requests.length > 0 && this.#startedHere?.request === undefined) return true;
+  /** Whether the next `tick` would start a requested comparison. */
+  get canStartRequest(): boolean {
+    return this.#requests.length > 0 && this.#startedHere?.request === undefined;
+  }
+
+  /** Whether `run` has cells to read. */
+  get hasWork(): boolean {
+    return this.#running.some(mayRead);
+  }
+
+  /** Whether someone waits for the result of `run`. */
+  get isUrgent(): boolean {
     return this.#running.some(({ comparison }) => comparison.isUrgent && comparison.hasWork);
   }
 
@@ -173,25 +187,38 @@ export class Scrub {
     if (running.comparison.outcome !== undefined) this.#finish(running, now);
   }
 
-  /** Continues the running comparisons, and starts the next one. */
+  /** Allows the running comparisons further cells, ends those that have failed, and starts the next one. */
   tick(now: number): void {
-    const backgroundCells = Math.min(URGENT_CELLS, Math.ceil((now - this.#tickedAt) * CELLS_PER_MS));
+    const earnedCells = Math.ceil((now - this.#tickedAt) * CELLS_PER_MS);
     // `cells.end` is an upper bound for the number of cells.
     const timeoutMs = TIMEOUT_MS + (this.#replica.cells.end + this.#replica.slots.foldedFields) / CELLS_PER_MS;
     this.#tickedAt = now;
     if (this.#requests.length > 0) this.#cancelBackground(this.#startedHere, now);
     for (const running of this.#running) {
       const { comparison } = running;
+      running.allowedCells = Math.min(MAX_CELLS, running.allowedCells + earnedCells);
       const isLinkOpen = this.#links.get(comparison.link.id) === comparison.link;
       // The other side reads the same cells, and may begin when this side has ended.
       if (comparison.hasWork) running.activeAt = now;
       if (!isLinkOpen) comparison.abortLocally('the connection is lost');
       else if (now - running.activeAt > timeoutMs + comparison.work / CELLS_PER_MS)
         comparison.abortLocally('it took too long');
-      else comparison.step(comparison.isUrgent ? URGENT_CELLS : backgroundCells);
+      else comparison.step(0);
       if (comparison.outcome !== undefined) this.#finish(running, now);
     }
     if (this.#startedHere === undefined) this.#startNext(now);
+  }
+
+  /** Reads a portion of cells for each comparison, and more while there is time. */
+  run(now: number, hasTime: HasTime): void {
+    for (const running of this.#running)
+      for (let left = MAX_CELLS; left > 0 && mayRead(running); left -= PORTION_CELLS) {
+        const cells = running.comparison.isUrgent ? PORTION_CELLS : Math.min(PORTION_CELLS, running.allowedCells);
+        running.allowedCells = Math.max(0, running.allowedCells - cells);
+        running.comparison.step(cells);
+        if (running.comparison.outcome !== undefined) this.#finish(running, now);
+        if (!hasTime()) break;
+      }
   }
 
   get #running(): Running[] {
@@ -248,7 +275,7 @@ export class Scrub {
     const seed = (Math.imul(this.#lastId, 0x9e3779b1) ^ (now * 1000)) >>> 0;
     const options = { id, urgent: request !== undefined, mode: modeOf(request), seed };
     const comparison = new Requester(this.#replica, link, options, (message) => this.#send(link, message));
-    this.#startedHere = { comparison, request, activeAt: now };
+    this.#startedHere = { comparison, request, activeAt: now, allowedCells: 0 };
   }
 
   /** Takes part in a comparison that a peer has started. */
@@ -259,7 +286,7 @@ export class Scrub {
       return;
     }
     const comparison = new Responder(this.#replica, link, ask, (message) => this.#send(link, message));
-    this.#startedByPeer = { comparison, request: undefined, activeAt: now };
+    this.#startedByPeer = { comparison, request: undefined, activeAt: now, allowedCells: 0 };
   }
 
   #send(link: Link, message: DigestMessage): void {
@@ -305,6 +332,10 @@ export class Scrub {
     else if (isIdle) waitMs = Math.max(waitMs, IDLE_FACTOR * scrubMs);
     this.#nextAt.set(member, now + waitMs);
   }
+}
+
+function mayRead({ comparison, allowedCells }: Running): boolean {
+  return comparison.hasWork && (comparison.isUrgent || allowedCells > 0);
 }
 
 function stateOf(member: Member, verdict: Verdict | undefined, vv: VersionVector): Agreement['state'] {

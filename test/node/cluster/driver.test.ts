@@ -5,6 +5,7 @@ import { MerganserError } from '../../../src/base/error.js';
 import { Driver } from '../../../src/node/cluster/driver.js';
 import type { MerganserNode } from '../../../src/node/assembly/node.js';
 import type { DecodedFrame } from '../../../src/store/frames/decoded-frame.js';
+import { DigestWalk } from '../../../src/store/digests/digest-walk.js';
 import { BulkSend } from '../../../src/sync/bulk/bulk-send.js';
 import { Replicator } from '../../../src/sync/replicator.js';
 import { Random } from '../../../src/testing/random.js';
@@ -250,6 +251,15 @@ describe('a driver', () => {
     driver.wake(10_000);
     await new Promise(setImmediate);
     expect(step).toHaveBeenCalled();
+  });
+
+  it('leaves the reading of a comparison to short slices between its steps', async () => {
+    const [us] = await aCluster('us', 'eu');
+    for (let i = 0; i < 5000; i++) us.store.increment(`k${i}`);
+    const reads = vi.spyOn(DigestWalk.prototype, 'step');
+    onTestFinished(() => reads.mockRestore());
+    expect(await us.verify()).toMatchObject([{ differing: [] }]);
+    expect(Math.max(...reads.mock.calls.map(([cells]) => cells))).toBe(100);
   });
 
   it('stops merging when it is stopped', async () => {
