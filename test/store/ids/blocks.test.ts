@@ -1,5 +1,12 @@
 /** Receipts share blocks, and still count once beside the receipts that earlier releases have stored singly. */
 import { expect, it, vi } from 'vitest';
+import { Writer } from '../../../src/base/bytes.js';
+import {
+  contentAt,
+  receiptsIn,
+  withReferences,
+  writeReceipt,
+} from '../../../src/store/ids/duplicates/receipt-block.js';
 import { RECORD_PREFIX } from '../../../src/store/ids/duplicates/records.js';
 import { JournalReader } from '../../../src/sync/journal/journal-reader.js';
 import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';
@@ -35,6 +42,32 @@ it('while a member is away, an id takes less than 300 bytes, also if writes are 
   }
   expect(a.store.ids.bytes / 500).toBeLessThan(300);
   expect(recordsOf(a).length).toBeLessThan(60);
+});
+
+it('so does the id of a write with a document', () => {
+  const { a } = apart();
+  const call = { account: 'a', queue: 'q', agent: 'g', caller: 'c', outcome: 'o', wait: 1, talk: 2, price: 3 };
+  for (let id = 0; id < 500; id++) {
+    const record = (tx) => {
+      for (const key of METERS) tx.counter(key).increment();
+      tx.collection('calls').set(String(id).padStart(36, '0'), call, { ttl: '2d' });
+    };
+    a.store.transaction(record, { id });
+  }
+  expect(a.store.ids.bytes / 500).toBeLessThan(300);
+});
+
+it('a block stores a text once, and the first 256 can be referred to', () => {
+  const [w, texts] = [new Writer(), new Map()];
+  const many = Array.from({ length: 300 }, (_, i) => `field ${i}`);
+  const contents = [[[[1, 'calls']], 'calls'], [['calls', { us: 1 }]], [many], [many.toReversed()]];
+  for (const content of contents) writeReceipt(w, '#', 0, 1, withReferences(content, texts));
+  const block = w.finish();
+  const receipts = receiptsIn(block);
+  expect(receipts.map(({ start }) => contentAt(block, start))).toEqual(contents);
+  expect(Buffer.from(block.subarray(0, receipts[0].end)).toString('hex')).toBe(
+    '01230001127502750175027d01770563616c6c73740100',
+  );
 });
 
 it('a receipt is in each journal frame that has its write', () => {

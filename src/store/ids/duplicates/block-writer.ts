@@ -3,7 +3,7 @@ import { ANY_BYTES, Writer } from '../../../base/bytes.js';
 import * as registers from '../../../crdt/register/register.js';
 import type { Access } from '../../access.js';
 import { LIVE } from '../../cells/cells.js';
-import { type PackedReceipt, writeReceipt } from './receipt-block.js';
+import { type PackedReceipt, withReferences, writeReceipt } from './receipt-block.js';
 
 /** Each further receipt copies the block, and a frame sends it whole. */
 const MAX_BYTES = 2048;
@@ -21,6 +21,8 @@ interface OpenBlock {
   readonly time: number;
   /** The stored write of its register, up to the length of the receipts. */
   readonly header: Uint8Array;
+  /** Only while a member is away. Otherwise the block is gone too soon to repay the work of references. */
+  readonly texts: Map<string, Uint8Array> | undefined;
   /** Valid while `cells.lookupVersion` stays the same. */
   cell: number;
   lookupVersion: number;
@@ -55,12 +57,12 @@ export class BlockWriter {
     // After a failure or a rollback, `#bytes` has a receipt that the store lacks.
     this.close();
     access.guard.onRollback(this.close);
-    const { cell, header } = block;
+    const { cell, header, texts } = block;
     const offset = header.length + LENGTH_BYTES;
     const start = bytes.length - offset;
     const delayMs = time - block.time;
     const dot = vv.get(self) + 1;
-    writeReceipt(bytes, hashes, delayMs, dot, content);
+    writeReceipt(bytes, hashes, delayMs, dot, texts === undefined ? content : withReferences(content, texts));
     const end = bytes.length - offset;
     scratch.restart();
     scratch.uint(end);
@@ -94,7 +96,7 @@ export class BlockWriter {
   }
 
   #begin(time: number): OpenBlock {
-    const { cells, clock } = this.#access.replica;
+    const { cells, clock, cluster } = this.#access.replica;
     const { name, fields } = this.#newBlock(time);
     const cell = this.#access.writableCell(registers.register.tag, name);
     scratch.restart();
@@ -104,6 +106,7 @@ export class BlockWriter {
     scratch.byte(ANY_BYTES);
     this.#bytes.restart(2 * MAX_BYTES);
     this.#bytes.extend(scratch.length + LENGTH_BYTES);
-    return { name, time, header: scratch.finish(), cell, lookupVersion: cells.lookupVersion };
+    const texts = cluster.isLinkedToAll() ? undefined : new Map<string, Uint8Array>();
+    return { name, time, header: scratch.finish(), texts, cell, lookupVersion: cells.lookupVersion };
   }
 }

@@ -22,7 +22,7 @@ import { decodeClaims, type FurtherClaims, hashesIn, isClaimedOutside, NO_FURTHE
 import type { StoredExecution } from '../repairs/executions.js';
 import { HASH_LENGTH, hashOf } from './id-hash.js';
 import { IdTable } from './id-table.js';
-import { contentAt, type PackedReceipt, receiptsIn } from './receipt-block.js';
+import { contentAt, contentsIn, type PackedReceipt, receiptsIn } from './receipt-block.js';
 import { BLOCK, kindOf, KINDS, type RecordKind } from './record-kinds.js';
 import { assert } from '../../../base/assert.js';
 import { RESERVED } from '../../reserved-names.js';
@@ -199,8 +199,7 @@ export class Records {
   /** The content of a receipt, or of each one in a block. */
   receiptsOf(record: IdRecord): (readonly unknown[])[] {
     if (record.block === undefined) return [this.contentOf(record)];
-    const bytes = this.#bytesOfBlock(record.name);
-    return receiptsIn(bytes).map(({ start }) => contentAt(bytes, start));
+    return contentsIn(this.#bytesOfBlock(record.name));
   }
 
   /** The hashes of a receipt, or of those in a block that are not undone. */
