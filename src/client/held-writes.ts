@@ -223,6 +223,10 @@ export class HeldWrites {
     const count = this.#waiting + queuedCount;
     if (blockers.size > 0 && count >= (limits?.maxQueued ?? Infinity))
       throw new MerganserError('QUEUE_FULL', `${count} operations wait for an answer, or behind a debit`);
+    return this.#addTurn(uses, blockers);
+  }
+
+  #addTurn(uses: readonly Use[], blockers: ReadonlySet<Turn>): Turn {
     const turn = new Turn(uses);
     turn.blockers = blockers.size;
     if (blockers.size > 0 && uses.length > 0) this.#held.add(turn);
@@ -242,7 +246,7 @@ export class HeldWrites {
     const ends = uses
       .filter(([name, , role]) => (role === 'debit' ? this.#places.has(endOf(name)) : role !== undefined))
       .map(([name, , role]): Use => [endOf(name), role === 'deposit']);
-    if (ends.length > 0) this.#enter(ends, blockers).isOver = true;
+    if (ends.length > 0) this.#addTurn(ends, blockers).isOver = true;
     return turn;
   }
 
@@ -252,10 +256,12 @@ export class HeldWrites {
     const change = sink.user?.lastChange;
     turn.isOver = isLastAttempt;
     const answer = new Promise<R>((resolve, reject) => {
+      // A signal that is aborted already fails the call before `limit` returns.
+      let stop: (() => void) | undefined;
       const leave = (): void => {
         turn.start = undefined;
         this.#waiting--;
-        stop();
+        stop?.();
       };
       const fail = (error: unknown): void => {
         leave();
@@ -277,7 +283,7 @@ export class HeldWrites {
         fail(new MerganserError('TIMEOUT', `not sent within ${ms} ms: ${cause}`));
       };
       this.#waiting++;
-      let stop = limit();
+      stop = limit();
     });
     // `close` waits for it.
     const longWrites = (sink.longWrites ??= new Set()).add(answer);

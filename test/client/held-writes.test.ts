@@ -74,10 +74,15 @@ describe('a transaction that waits for rights', () => {
     const failures = Promise.allSettled([
       calls.delete('{a}1', { timeout: 1 }),
       calls.delete('{a}1', { signal: abort.signal }),
+      calls.delete('{a}1', { signal: AbortSignal.abort('never') }),
     ]);
     const update = calls.update('{a}1', { state: 'up' });
     abort.abort('no');
-    expect(await failures).toMatchObject([{ reason: { code: 'TIMEOUT', mayBeDone: false } }, { reason: 'no' }]);
+    expect(await failures).toMatchObject([
+      { reason: { code: 'TIMEOUT', mayBeDone: false } },
+      { reason: 'no' },
+      { reason: 'never' },
+    ]);
     await Promise.all([balanceOf(db).increment(10), admission]);
     expect([await update, await calls.get('{a}1')]).toEqual([true, { state: 'up' }]);
   });
@@ -90,6 +95,19 @@ describe('a transaction that waits for rights', () => {
     await balanceOf(other).increment(10);
     expect(await codes).toEqual(['done', 'done', 'done', 'done', 'QUEUE_FULL', 'QUEUE_FULL']);
     expect(await db.collection('calls').update('{a}1', { n: 6 })).toBe(true);
+  });
+
+  it('gives the last place in the queue to a held append as a whole', async () => {
+    const url = urlOf(await aNode());
+    const [db, other] = [await aClient(url, { maxQueued: 2 }), await aClient(url)];
+    const admission = admit(db, '1', { ...PATIENT, durable: 'replica' }).catch(({ code }) => code);
+    const ending = db.transaction((tx) => {
+      tx.collection('calls').set('{a}1', { state: 'ended' });
+      tx.log('{a}ended').append('1');
+    });
+    await balanceOf(other).increment(10);
+    await Promise.all([admission, ending]);
+    expect(await db.collection('calls').get('{a}1')).toEqual({ state: 'ended' });
   });
 
   it.each(['a node', 'partitions'])('holds calls beyond the timeout only while connected to %s', async (kind) => {
