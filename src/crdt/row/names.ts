@@ -18,6 +18,8 @@ const CACHED_NAMES = 2048;
 export interface FieldName {
   readonly text: string;
   readonly bytes: Uint8Array;
+  /** How often the cache was emptied before it got this object. Within one period, a name has one object. */
+  readonly period: number;
   /** Scratch space for finding duplicates. */
   mark: number;
   /** Its code in the last table that was asked, which spares most look-ups. */
@@ -33,6 +35,7 @@ export interface MessageNames {
 
 const BY_TEXT = new Map<string, FieldName>();
 const BY_HASH = Array.from<FieldName | undefined>({ length: CACHED_NAMES });
+let period = 0;
 
 /** Undefined if no row can have this name. */
 export function nameOf(text: string): FieldName | undefined {
@@ -40,8 +43,12 @@ export function nameOf(text: string): FieldName | undefined {
   if (known !== undefined || text.length > MAX_NAME_BYTES || text === '__proto__') return known;
   const bytes = utf8(text);
   if (bytes.length > MAX_NAME_BYTES || fromUtf8(bytes) !== text) return undefined;
-  const name = { text: ownText(text), bytes, mark: 0, lastCode: SPELLED };
-  if (BY_TEXT.size === CACHED_NAMES) BY_TEXT.clear();
+  if (BY_TEXT.size === CACHED_NAMES) {
+    BY_TEXT.clear();
+    BY_HASH.fill(undefined);
+    period++;
+  }
+  const name = { text: ownText(text), bytes, period, mark: 0, lastCode: SPELLED };
   BY_TEXT.set(name.text, name);
   return name;
 }
@@ -76,6 +83,7 @@ let lastMark = 0;
 export function areDistinct(names: readonly FieldName[]): boolean {
   const mark = ++lastMark;
   for (const name of names) {
+    if (name.period !== period) return new Set(names.map(({ text }) => text)).size === names.length;
     if (name.mark === mark) return false;
     name.mark = mark;
   }
