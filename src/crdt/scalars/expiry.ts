@@ -46,6 +46,7 @@ export function keep(slots: Slots, head: number, actor: number, dot: number, tim
 
 /** Replaces all times by a restored one. */
 export function restore(slots: Slots, head: number, actor: number, dot: number, time: number): number {
+  slots.mayExpire = true;
   return overwrite(slots, head, actor, dot, -withFlag(Math.min(time, FLAGGED_NEVER), true), NUMBERS);
 }
 
