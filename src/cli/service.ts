@@ -67,8 +67,8 @@ export async function install(
   const wasRunning = await isRunning(name);
   await writeUnit(unitFile(name), unit);
   runCommand('systemctl', ['daemon-reload']);
-  runCommand('systemctl', ['enable', '--now', name]);
-  // `enable --now` leaves a running service alone.
+  // `--now` would wait for a service that is still starting, such as one whose node is refused.
+  runCommand('systemctl', wasRunning ? ['enable', name] : ['enable', '--now', name]);
   if (wasRunning && ifRunning === 'keep') {
     const state = `the service ${name} is installed again, but its running process has the earlier settings`;
     process.stdout.write(`${state}; ${restartCommand(name)} applies the new ones\n`);

@@ -94,6 +94,8 @@ it('join restarts a service that runs, and a repeated installation only asks for
   const joined = await run([...line.split(' '), '--region', 'eu', '--service', '--yes'], env, folder);
   expect(joined).toMatchObject({ code: 0 });
   expect(await read('calls')).toContain('systemctl restart merganser');
+  // A start would wait for the old process, which may never become ready.
+  expect((await read('calls')).match(/enable --now/g)).toHaveLength(1);
 });
 
 it('invite names the port of the node in its advice', async () => {
