@@ -1,5 +1,7 @@
 /** A `durableOnly` counter keeps its rights over a reboot, but only if other nodes can vouch for its uses. */
 import { describe, expect, it } from 'vitest';
+import { register, values } from '../../src/crdt/register/register.js';
+import { RESERVED, reservedKey } from '../../src/store/reserved-names.js';
 import type { Bounded } from '../../src/store/handles/bounded.js';
 import { newStatistics } from '../../src/testing/simulator/statistics.js';
 import { extent, seeds } from '../runs.js';
@@ -8,7 +10,7 @@ import { Program } from './environment/program.js';
 import { CREDIT, type Plan } from './plan.js';
 import { settle } from './settling.js';
 import { runNodeSeed } from './simulation.js';
-import { hasCode, type World } from './world.js';
+import { hasCode, type Process, type World } from './world.js';
 
 const program = await Program.load();
 const [EU, US, AP] = ['eu-1', 'us-2', 'ap-3'];
@@ -83,6 +85,11 @@ async function failureOf(
     await story(bank);
   };
   return (await runNodeSeed(1, newStatistics(), { lines: 0, program, plan, scenario }))?.message;
+}
+
+function witnessesAt({ name, node }: Process): unknown {
+  const { cells, slots } = node!.parts.engine.replica;
+  return values(slots, cells.head(cells.findKey(register.tag, reservedKey(RESERVED.witnesses, name))));
 }
 
 async function expectNothingFrozen(bank: Bank): Promise<void> {
@@ -170,27 +177,41 @@ it('a node without a disk freezes nothing either', async () => {
   expect(await failureOf({ partitions: 1, hasDisks: false }, story)).toBeUndefined();
 });
 
-it('the rights stay frozen if only the folder of the node knows the member that has confirmed', async () => {
-  const story = async (bank: Bank): Promise<void> => {
-    const { world } = bank;
-    const next = world.newName('us');
-    world.network.cuts.add([
-      [EU, next],
-      [US, AP],
-    ]);
-    const folder = world.files.get(folderOf(EU));
-    const journals = [...folder.entries].flatMap(([name, file]) => (name.endsWith('.journal') ? snapshotOf(file) : []));
-    world.start(next);
-    await world.loop.pass(4_000);
-    expect(await bank.debit(EU, 7)).toBe(true);
-    bank.powerOff(EU, next);
-    world.processes.delete(next);
-    for (const rollBack of journals) rollBack();
-    await world.loop.pass(10_000);
-    await expectFrozen(bank);
-  };
-  expect(await failureOf({ partitions: 1, isUnattended: true }, story)).toBeUndefined();
-});
+it.each([false, true])(
+  'the rights stay frozen if only a folder knows the confirming member; recorded: %s',
+  async (isRecorded) => {
+    const story = async (bank: Bank): Promise<void> => {
+      const { world } = bank;
+      const next = world.newName('us');
+      world.network.cuts.add([
+        [EU, next],
+        [US, AP],
+      ]);
+      const folder = world.files.get(folderOf(EU));
+      const saveJournals = () =>
+        [...folder.entries].flatMap(([name, file]) => (name.endsWith('.journal') ? snapshotOf(file) : []));
+      let journals = saveJournals();
+      world.start(next);
+      const eu = world.processes.get(EU)!;
+      const recordOf = () => world.loop.inspect(eu, () => JSON.stringify(witnessesAt(eu)));
+      const before = recordOf();
+      if (isRecorded) {
+        // The disk then has the record that names the new member, but no write of that member yet.
+        while (recordOf() === before) await world.loop.pass(1);
+        await world.loop.pass(8);
+        journals = saveJournals();
+      }
+      await world.loop.pass(4_000);
+      expect(await bank.debit(EU, 7)).toBe(true);
+      bank.powerOff(EU, next);
+      world.processes.delete(next);
+      for (const rollBack of journals) rollBack();
+      await world.loop.pass(10_000);
+      await expectFrozen(bank);
+    };
+    expect(await failureOf({ partitions: 1, isUnattended: true }, story)).toBeUndefined();
+  },
+);
 
 describe('a counter that began without the setting', () => {
   const failureWithout = (story: (bank: Bank) => Promise<void>): Promise<string | undefined> =>

@@ -57,6 +57,8 @@ export interface ClusterView {
   acknowledged(vv: VersionVector): VersionVector;
   /** Whether this node is connected to every member. Otherwise `isKnownToAll` cannot become true here. */
   isLinkedToAll(): boolean;
+  /** Like `isLinkedToAll`, and no member is missing that this process has not met yet, as after a restart. */
+  isLinkedToAllKnown(): boolean;
   /** The runs of the other members: all, or those that this node's writes may not reach now. 0 is any run. */
   otherRuns(only?: 'cut off'): readonly Actor[];
   /** The members that are connected to no node. While there are any, `isKnownToAll` cannot become true anywhere. */
@@ -147,6 +149,8 @@ export interface ClusterView {
    * Undefined without members.
    */
   hashOfWitnesses(): number | undefined;
+  /** Whether the data folder names a node that no member knows. It counts as a witness, but nobody has asked it. */
+  hasStrangers(): boolean;
   /** Whether an incarnation has ended, and this replica has all of its writes that exist anywhere. */
   isFinal(node: string, incarnation: number): boolean;
   /** Requests the version vectors of all members, so that a later call of `isFinal` can return true. */
@@ -180,6 +184,7 @@ export const NO_CLUSTER: ClusterView = {
   settled: (vv) => vv,
   acknowledged: (vv) => vv,
   isLinkedToAll: () => true,
+  isLinkedToAllKnown: () => true,
   unreachable: () => [],
   unreachableRegions: () => [],
   isCutOff: () => false,
@@ -207,6 +212,7 @@ export const NO_CLUSTER: ClusterView = {
   knowsAllNodes: () => true,
   confirmEarlierWrites: () => true,
   hashOfWitnesses: () => undefined,
+  hasStrangers: () => false,
   isFinal: () => false,
   requestFinality: () => undefined,
 };

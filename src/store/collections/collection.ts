@@ -250,13 +250,14 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     if (isOverwritten || this.#setRegisters(key, found, fields)) {
       if (plain === NO_CELL) this.#replaceExpiry(key, time);
       else if (time !== undefined) setExpiry(access, key, map.tag, time);
-      if (found !== NO_CELL) access.ids?.order.keepUnchanged(key, names, from);
+      if (found !== NO_CELL) access.ids?.order.keepUnchanged(key, names, from, /* isWhole */ true);
       return;
     }
     access.guard.atomically(() => {
       MapHandle.assignFields(new MapHandle(access, key), fields);
       this.#removeOtherFields(key, names);
       this.#replaceExpiry(key, time);
+      access.ids?.order.keepUnchanged(key, names, from, /* isWhole */ true);
     });
   }
 

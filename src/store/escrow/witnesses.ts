@@ -33,6 +33,7 @@ type StoredRecord = readonly [hash: number, since: number];
 
 /** Call it only while all members have answered with the present member table, and have no further writes of this node. */
 export function consultWitnesses(replica: Replica): void {
+  if (replica.cluster.hasStrangers()) return;
   replica.witnessedSince = Math.min(replica.witnessedSince, recordedSince(replica, replica.cluster.hashOfWitnesses()));
 }
 

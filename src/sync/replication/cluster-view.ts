@@ -169,14 +169,26 @@ export class MemberClusterView implements ClusterView {
     const { members, own, table } = this.#membership;
     if (members.isEmpty) return undefined;
     if (this.#witnesses?.ofTable === table.hash) return this.#witnesses.hash;
-    const forgotten = Math.max(...[...table.all()].map((row) => row.forgotten));
-    // A node that joined during a network partition may be known only to the data folder of this one.
-    const strangers = this.#saved.filter((row) => table.get(row.node) === undefined && row.incarnation > forgotten);
-    const processes = [...table.all(), ...strangers]
+    const forgotten = this.#forgotten();
+    const processes = [...table.all(), ...this.#strangers()]
       .filter(({ node }) => node !== own.node)
       .map((row) => `${row.node} ${row.incarnation} ${row.key} ${hasLeftOrWasEvicted(row)}`);
     this.#witnesses = { ofTable: table.hash, hash: hashText(JSON.stringify([forgotten, processes.sort()])) };
     return this.#witnesses.hash;
+  }
+
+  hasStrangers(): boolean {
+    return this.#strangers().length > 0;
+  }
+
+  /** A node that joined during a network partition may be known only to the data folder of this one. */
+  #strangers(): readonly MemberRow[] {
+    const [{ table }, forgotten] = [this.#membership, this.#forgotten()];
+    return this.#saved.filter((row) => table.get(row.node) === undefined && row.incarnation > forgotten);
+  }
+
+  #forgotten(): number {
+    return Math.max(...[...this.#membership.table.all()].map((row) => row.forgotten));
   }
 
   /** Whether the incarnation has ended, and this replica has all of its writes that exist anywhere. */
@@ -321,6 +333,10 @@ export class MemberClusterView implements ClusterView {
   isLinkedToAll(): boolean {
     for (const member of this.#membership.members.others()) if (!isLinked(member)) return false;
     return true;
+  }
+
+  isLinkedToAllKnown(): boolean {
+    return this.isLinkedToAll() && this.#membership.savedMembers.unmet.length === 0;
   }
 
   /** The members that are connected neither to this node nor, as far as it knows, to another. */

@@ -22,6 +22,7 @@ import { expiry, isSet } from '../../../crdt/scalars/expiry.js';
 import { enable, flag } from '../../../crdt/scalars/flag.js';
 import { hasLeasedVersion, removeLeasedVersion } from '../../../crdt/shares/leased-sessions.js';
 import { presence } from '../../../crdt/shares/presence.js';
+import type { VersionVector } from '../../../crdt/version-vector.js';
 import type { Access } from '../../access.js';
 import { editRow, type RowEdit } from '../../rows/row-writes.js';
 import { LIVE } from '../../cells/cells.js';
@@ -264,13 +265,23 @@ export function removeVersion(access: Access, { place, tag }: CellVersions, { ac
 /**
  * Writes those of the fields again that this node has not written after the dot `from`. They keep their values and times.
  * So they outlive the removal of their present versions, and still lose to any change that another region has made meanwhile.
+ * @param spared fields whose versions it covers stay as they are
  */
-export function renewFields(access: Access, key: string, names: readonly string[], from: number): void {
+export function renewFields(
+  access: Access,
+  key: string,
+  names: readonly string[],
+  from: number,
+  spared?: VersionVector,
+): void {
   const { replica } = access;
   const { cells, self, slots } = replica;
   const isDue = (changes: readonly Change[]): boolean => {
     const live = changes.filter(({ isLive }) => isLive);
-    return live.length > 0 && live.every(({ actor, dot }) => actor !== self || dot <= from);
+    return (
+      live.some(({ actor, dot }) => dot > (spared?.get(actor) ?? 0)) &&
+      live.every(({ actor, dot }) => actor !== self || dot <= from)
+    );
   };
   const renewInRow = (edit: RowEdit, field: Field): void => {
     const { time, bytes, start, end } = shownVersion(field);

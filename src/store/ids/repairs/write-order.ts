@@ -69,14 +69,17 @@ export class WriteOrder {
 
   /**
    * Call it at the end of a write that has skipped unchanged fields. It writes them again if a removal that this node has
-   * not received could take them: while a member is unlinked, and in a write that may have a twin.
+   * not received could take them: in a write that may have a twin, and while a member is unlinked. In that case, a write
+   * of some fields renews only what a repair may remove, so that it revives no deleted document.
    * @param from this node's dot before the write
+   * @param isWhole whether it sets a whole document
    */
-  keepUnchanged(key: string, names: readonly string[], from: number): void {
-    const { effects, replica } = this.#access;
-    const mayHaveTwin = this.isInDoubt || effects !== undefined;
-    if (mayHaveTwin ? !this.hasOtherNodes : replica.cluster.isLinkedToAll()) return;
-    renewFields(this.#access, key, names, from);
+  keepUnchanged(key: string, names: readonly string[], from: number, isWhole = false): void {
+    const { cluster, vv } = this.#access.replica;
+    const mayHaveTwin = this.isInDoubt || this.#access.effects !== undefined;
+    if (mayHaveTwin ? !this.hasOtherNodes : cluster.isLinkedToAllKnown()) return;
+    const renewsAll = mayHaveTwin || isWhole || this.#stale.areAnyDue;
+    renewFields(this.#access, key, names, from, renewsAll ? undefined : cluster.settled(vv));
   }
 
   /** The spans of an own trail that are still evidence. @param isClosed whether the client will write no more */
