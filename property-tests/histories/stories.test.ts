@@ -19,6 +19,12 @@ const STORIES: readonly (readonly [string, Setting, string, string])[] = [
     'nothing',
   ],
   [
+    'redelivered after the end',
+    REGISTER,
+    'ann sets ringing with an id. ann fails over to eu. ann deletes. ann sets ringing with an id',
+    'nothing',
+  ],
+  [
     'ended while a region is down',
     { ...REGISTER, nodes: THREE, lostNode: 'ap' },
     'ann sets ringing. ann fails over to eu. ann deletes with an id',

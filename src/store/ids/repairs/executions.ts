@@ -35,6 +35,8 @@ export class Execution implements Dots {
   readonly stored: StoredExecution;
   readonly #replica: Replica;
   #written: ReadonlySet<string> | undefined;
+  /** The written places, and those that contain them. */
+  #around: ReadonlySet<string> | undefined;
 
   constructor(replica: Replica, actor: number, to: number, stored: StoredExecution) {
     this.#replica = replica;
@@ -53,6 +55,12 @@ export class Execution implements Dots {
   get until(): number | undefined {
     const until = this.stored[3];
     return typeof until === 'number' ? until || NEVER : undefined;
+  }
+
+  /** Whether it has left a version in the place or in one within it. */
+  mayHaveWrittenWithin(place: Place): boolean {
+    this.#around ??= new Set(this.places.flatMap((one) => one.map((_, i) => idOfPlace(one.slice(0, i + 1)))));
+    return this.#around.has(idOfPlace(place)) || this.mayHaveWritten(place);
   }
 
   hasWritten(place: Place): boolean {

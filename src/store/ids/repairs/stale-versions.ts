@@ -39,7 +39,10 @@ export type StoredOverwrite = readonly [
 interface Entry {
   readonly id: string;
   readonly place: Place;
-  /** The last of each session at each actor, which covers the earlier ones. */
+  /**
+   * The last overwrite and the last removal of each session at each actor, which cover the earlier ones. An overwrite does
+   * not cover a removal, because it may turn out to be a duplicate ("redelivered after the end").
+   */
   readonly overwrites: Map<string, Overwrite & { readonly record: IdRecord }>;
   readonly twins: Map<IdRecord, Twins>;
   hasStale: boolean;
@@ -52,8 +55,8 @@ interface MovedSession {
   readonly judged: Map<number, { lastWrite: number; readonly dots: Map<number, number> }>;
 }
 
-function writerOf({ actor, subject }: IdRecord): string {
-  return `${actor} ${subject}`;
+function writerOf({ actor, subject }: IdRecord, isRemoval: boolean): string {
+  return `${actor} ${subject} ${isRemoval}`;
 }
 
 function idOf({ actor, to }: Pick<Execution, 'actor' | 'to'>): string {
@@ -128,7 +131,8 @@ export class StaleVersions {
 
   /** Like `areAnyDue`, for one place. */
   isDueAt(place: Place): boolean {
-    const isDue = (entry: Entry): boolean => entry.hasStale || this.#suspects.has(entry) || this.#changedSessions.size > 0;
+    const isDue = (entry: Entry): boolean =>
+      entry.hasStale || this.#suspects.has(entry) || this.#changedSessions.size > 0;
     return this.#entries.size > 0 && this.#entriesAround(place).some(isDue);
   }
 
@@ -202,7 +206,8 @@ export class StaleVersions {
     this.#twins.forget(record);
     this.#overwrites.forget(record);
     for (const entry of this.#entriesOf.get(record) ?? []) {
-      if (entry.overwrites.get(writerOf(record))?.record === record) entry.overwrites.delete(writerOf(record));
+      for (const writer of [writerOf(record, false), writerOf(record, true)])
+        if (entry.overwrites.get(writer)?.record === record) entry.overwrites.delete(writer);
       entry.twins.delete(record);
       if (entry.overwrites.size + entry.twins.size > 0 || this.#entries.get(entry.id) !== entry) continue;
       this.#entries.delete(entry.id);
@@ -275,8 +280,9 @@ export class StaleVersions {
       judged.lastWrite = Math.max(judged.lastWrite, write);
       for (const place of placesIn(places)) {
         const { overwrites } = this.#entryFor(record, place);
-        if (write > (overwrites.get(writerOf(record))?.write ?? 0))
-          overwrites.set(writerOf(record), { execution, trails: session.trails, write, isRepetition, record });
+        const writer = writerOf(record, /* isRemoval */ !execution.mayHaveWrittenWithin(place));
+        if (write > (overwrites.get(writer)?.write ?? 0))
+          overwrites.set(writer, { execution, trails: session.trails, write, isRepetition, record });
       }
     }
   }
