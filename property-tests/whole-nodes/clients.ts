@@ -60,6 +60,8 @@ export class Client {
 
 /** The longest pause between a client's attempts to connect (docs/reference/sdk.md). */
 const MAX_BACKOFF_MS = 2_000;
+/** The SDK's `heartbeat`, and half as long for the answer. */
+const SILENCE_MS = 7_500;
 
 /** How a write ends if its node, or one that it waits for, is out of reach. */
 const INTERRUPTIONS = ['TIMEOUT', 'DISCONNECTED', 'NOT_READY', 'SHUTTING_DOWN'];
@@ -87,7 +89,9 @@ function isExplained(world: World, { code, message }: MerganserError, from: numb
   const { incidents, plan } = world;
   if (['INSUFFICIENT_RIGHTS', 'NOT_FOUND'].includes(code)) return true;
   if (code === 'OUT_OF_MEMORY') return excuse(world, 'full', world.mayHaveBeenFull(from));
-  const isUnsettled = world.wasUnsettled({ from: from - MAX_BACKOFF_MS, until: Infinity });
+  // A machine that loses power closes no connection, so an idle client learns of it only from its heartbeat.
+  const graceMs = code === 'TIMEOUT' && incidents.hasCrashSince(from - SILENCE_MS) ? SILENCE_MS : MAX_BACKOFF_MS;
+  const isUnsettled = world.wasUnsettled({ from: from - graceMs, until: Infinity });
   const lacksCopies =
     (code === 'NO_SECOND_COPY' && plan.partitions > 1 && plan.copies === 1) ||
     (/^durable.* needs /.test(message) &&

@@ -1,4 +1,5 @@
 /** Waits until all nodes serve and agree. If the world has an operator, the only acts concern nodes and partitions that are gone. */
+import { folderOf } from './environment/file-system.js';
 import { excuse } from './excuses.js';
 import { holdingsOf, type Process, type World } from './world.js';
 
@@ -9,6 +10,7 @@ export async function settle(world: World): Promise<void> {
     evictAbsent(world);
     if (world.plan.isUnattended !== true) resetLost(world);
     excuse(world, 'diverged', hasDiverged(world));
+    if (world.faults.includes('snapshot')) resetForgotten(world);
     return findUnsettled(world);
   });
   for (const period of world.unsettled) period.until = Math.min(period.until, world.loop.now);
@@ -67,6 +69,17 @@ function evictAbsent(world: World): void {
 }
 
 /** Resets the partitions whose last copy a crash has taken, as an operator would. */
+/** A node that all others have forgotten, because they were restored from older snapshots, asks for its reset. */
+function resetForgotten(world: World): void {
+  if (!world.faults.includes('join')) return;
+  for (const process of world.running) {
+    const isDiverged = holdingsOf(process).some(({ parts }) => parts.replicator.membership.divergence !== undefined);
+    if (!excuse(world, 'lost machine', isDiverged)) continue;
+    world.kill(process, /* losesPower */ false);
+    world.files.remove(folderOf(process.name));
+  }
+}
+
 function resetLost(world: World): void {
   const process = world.running.find(({ isReady, isEnding }) => isReady === true && isEnding !== true);
   if (process?.partitions === undefined) return;
