@@ -1,5 +1,5 @@
 /** Two executions of a write with an id are one write: once either version is gone, the other goes too. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { map } from '../../../src/crdt/containers/map.js';
 import { NO_CELL } from '../../../src/store/cells/cells.js';
 import { Trail } from '../../../src/store/ids/repairs/trail.js';
@@ -120,6 +120,21 @@ describe('fields that one execution has found in place', () => {
     expect(a.store.replica.cells.findKey(map.tag, 'calls:c')).toBe(NO_CELL);
     expect(healed(stateOf)).toBeUndefined();
   });
+});
+
+it('a duplicate goes although its node is the heir of the deleter, and drops the kept expiry first', () => {
+  const { lab, a, b, event } = regions();
+  const repairs = vi.spyOn(b.store.ids, 'run').mockReturnValue();
+  for (const node of [a, b]) event(node, 'ring', (tx) => setDocument(tx, 'ringing'));
+  deleteDocument(a.store);
+  vi.spyOn(a.store.replica.cluster, 'isSelfOrHeirOf').mockReturnValue(false);
+  vi.spyOn(b.store.replica.cluster, 'isSelfOrHeirOf').mockReturnValue(true);
+  lab.link(a, b);
+  lab.run(1000, 50);
+  expect([b.store.replica.expiryIndex.kept.size, stateOf(b.store)]).toEqual([0, 'ringing']);
+  repairs.mockRestore();
+  lab.run(1000, 50);
+  expect(stateOf(b.store)).toBeUndefined();
 });
 
 it('a field goes although only the remover can tell that its tombstone was dropped', () => {

@@ -38,6 +38,12 @@ export class KeyContent {
     });
   }
 
+  /** When the key expires, or NEVER. */
+  get until(): number {
+    const { cells, expiryIndex } = this.#replica;
+    return Math.min(NEVER, ...cells.cellsOfKey(this.#key).map((cell) => expiryIndex.timeOf(cell)));
+  }
+
   hasExpiry(): boolean {
     return this.#expiries().length > 0;
   }

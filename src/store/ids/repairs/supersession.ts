@@ -230,6 +230,8 @@ export class Judgement {
     if (twin.until === undefined ? key.hasExpiry() : twin.until <= now) return true;
     // "dropped field": somebody has written the key over the twin.
     if (key.hasRivalOf(version)) return false;
+    // The heir of a deleter writes its own expiry again when it drops the kept one (test/store/ids/twins.test.ts).
+    if (executions.some(({ until }) => until !== NEVER && until === key.until)) return false;
     // "renewed twin"
     return key.isRenewed(({ actor, dot }) => executions.some((one) => one.hasSeen(actor, dot)));
   }
