@@ -3,7 +3,7 @@
  * while an index is built over a million documents, and live queries. A Map with indexes that are kept by hand shows the
  * limit of the machine. go-memdb, Redis and the SQLite of Node.js 22.13 do the same work if they are installed.
  */
-import type { Collection } from '../src/store/collections/collection.js';
+import type { Collection } from '../src/store/features/collections/collection.js';
 import { Engine } from '../src/store/engine.js';
 import { ACCOUNTS, type Call, callAt, type Calls, DOCUMENTS, idOf, type Measured } from './calls.js';
 import { cpuOf, mainThreadMs } from './cpu.js';

@@ -1,6 +1,6 @@
 /** The simulator of replication, with transfers and journals that go to files at random moments. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { FrameMerger } from '../src/store/frames/frame-merger.js';
+import { FrameMerger } from '../src/store/replica/frames/frame-merger.js';
 import { Random } from '../src/testing/random.js';
 import { EPOCH_MS } from '../src/testing/simulator/process.js';
 import { CURRENT } from '../src/testing/simulator/release.js';

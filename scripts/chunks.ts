@@ -18,11 +18,11 @@ const SHARED = [
   'crdt/own-names',
   'crdt/schema',
   'crdt/settings',
-  'store/collections/key-parts',
-  'store/collections/schema',
+  'store/features/collections/key-parts',
+  'store/features/collections/schema',
   'store/export/json-text',
   'store/export/json-value',
-  'store/totals/totals-request',
+  'store/features/totals/totals-request',
   'sync/scrub/name-list',
 ];
 

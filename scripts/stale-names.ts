@@ -42,7 +42,7 @@ export function staleNames(text: string, { names }: Project): string {
 }
 
 /**
- * Files are named by the end of their path, such as store/replica.ts. TYPE stands for any name, as in
+ * Files are named by the end of their path, such as store/replica/replica.ts. TYPE stands for any name, as in
  * `src/crdt/TYPE.ts`. A page may also name the files of its own examples, which begin with their name as a comment.
  */
 export function staleFiles(path: string, text: string, { files }: Project): string {

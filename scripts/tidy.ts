@@ -63,8 +63,8 @@ const rules: readonly Rule[] = [
     sample: ['src/store/off.ts', '/** Off. */\n// oxlint-disable-next-line no-restricted-globals\n'],
   },
   {
-    message: 'keep private APIs of libraries in src/node/runtime/private-apis, or for Yjs in src/store/yjs',
-    where: /^src\/(?!node\/runtime\/private-apis\/|store\/yjs\/|node\/frontends\/redis\/scripts\/).*\.ts$/,
+    message: 'keep private APIs of libraries in src/node/runtime/private-apis, or for Yjs in src/store/data-types/yjs',
+    where: /^src\/(?!node\/runtime\/private-apis\/|store\/data-types\/yjs\/|node\/frontends\/redis\/scripts\/).*\.ts$/,
     broken: (_path, text) => /[\w)?]\._[a-z]/.test(text),
     sample: ['src/node/http/peek.ts', '/** Peeks. */\nsocket._handle.close();\n'],
   },

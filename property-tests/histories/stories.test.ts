@@ -1,4 +1,4 @@
-/** For each condition of src/store/ids/repairs/supersession.ts, the shortest history that needs it. */
+/** For each condition of src/store/features/ids/repairs/supersession.ts, the shortest history that needs it. */
 import { expect, it } from 'vitest';
 import { play } from './cluster.js';
 import { failureOf } from './enumeration.js';

@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodeSpan, type Span } from '../../src/base/span.js';
 import { fromUtf8, utf8 } from '../../src/base/text.js';
-import { NO_CELL } from '../../src/store/cells/cells.js';
+import { NO_CELL } from '../../src/store/replica/cells/cells.js';
 import { Engine } from '../../src/store/engine.js';
 import { extent, runs } from '../runs.js';
 

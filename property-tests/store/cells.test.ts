@@ -1,9 +1,9 @@
 /** Compares cells, their index and the changes feed with plain Maps and arrays. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Cells } from '../../src/store/cells/cells.js';
-import { Changes } from '../../src/store/changes/changes.js';
-import { HASHES } from '../../src/store/indexes/key-index.js';
+import { Cells } from '../../src/store/replica/cells/cells.js';
+import { Changes } from '../../src/store/replica/changes/changes.js';
+import { HASHES } from '../../src/store/replica/indexes/key-index.js';
 import { runs } from '../runs.js';
 
 const RUNS = runs(150);

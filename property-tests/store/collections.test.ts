@@ -7,10 +7,10 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { listAll } from '../../src/base/steps.js';
-import type { AnyDocument, Collection } from '../../src/store/collections/collection.js';
-import type { CollectionPolicy } from '../../src/store/collections/policy.js';
-import type { Query, Scalar } from '../../src/store/collections/query.js';
-import type { SnapshotCollection } from '../../src/store/collections/snapshot-collection.js';
+import type { AnyDocument, Collection } from '../../src/store/features/collections/collection.js';
+import type { CollectionPolicy } from '../../src/store/features/collections/policy.js';
+import type { Query, Scalar } from '../../src/store/features/collections/query.js';
+import type { SnapshotCollection } from '../../src/store/features/collections/snapshot-collection.js';
 import { MerganserError } from '../../src/base/error.js';
 import type { Engine } from '../../src/store/engine.js';
 import { deepEqual } from '../../src/testing/equal.js';

@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { VersionVector } from '../../src/crdt/version-vector.js';
-import type { DecodedFrame } from '../../src/store/frames/decoded-frame.js';
+import type { DecodedFrame } from '../../src/store/replica/frames/decoded-frame.js';
 import { Engine } from '../../src/store/engine.js';
 import { deepEqual } from '../../src/testing/equal.js';
 import { Random } from '../../src/testing/random.js';

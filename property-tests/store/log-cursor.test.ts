@@ -8,7 +8,7 @@
  */
 import { describe, expect, it, vi } from 'vitest';
 import type * as issuers from '../../src/base/issuers.js';
-import type * as cursors from '../../src/store/tokens/log-cursor.js';
+import type * as cursors from '../../src/store/replica/tokens/log-cursor.js';
 import { Engine } from '../../src/store/engine.js';
 import { Random } from '../../src/testing/random.js';
 import { extent, seeds } from '../runs.js';
@@ -33,7 +33,7 @@ vi.mock('../../src/base/issuers.js', async (original) => {
   };
 });
 
-vi.mock('../../src/store/tokens/log-cursor.js', async (original) => {
+vi.mock('../../src/store/replica/tokens/log-cursor.js', async (original) => {
   const real = await original<typeof cursors>();
   return {
     ...real,

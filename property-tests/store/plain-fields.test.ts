@@ -5,10 +5,10 @@ import { Writer } from '../../src/base/bytes.js';
 import { NOT_WRITTEN, writeShortPrimitive } from '../../src/base/encoded-primitive.js';
 import { MerganserError } from '../../src/base/error.js';
 import { Engine } from '../../src/store/engine.js';
-import { PlainFields } from '../../src/store/elements/plain-fields.js';
+import { PlainFields } from '../../src/store/writes/elements/plain-fields.js';
 import { Lab } from '../../test/sync/lab.js';
 import { extent, runs } from '../runs.js';
-import { RegisterFields } from '../../src/store/elements/register-fields.js';
+import { RegisterFields } from '../../src/store/writes/elements/register-fields.js';
 
 /** Times of one, four, five, seven and eight bytes. The first ones lie within seconds after the start of 2020. */
 const TIMES = [0, 1_577_836_810_000, 1_577_836_900_000, 1_700_000_000_000, 1_800_000_000_000];

@@ -2,11 +2,11 @@
 import { expect, it, vi } from 'vitest';
 import { ROWS } from '../../src/base/protocol-version.js';
 import { finish } from '../../src/base/steps.js';
-import { refoldMaps } from '../../src/store/rows/refolding.js';
-import { DigestRun } from '../../src/store/digests/exact-digest.js';
+import { refoldMaps } from '../../src/store/writes/elements/refolding.js';
+import { DigestRun } from '../../src/store/replica/digests/exact-digest.js';
 import { isUniform } from '../../src/crdt/row/stored-row.js';
-import { removeVersion, renewFields, versionsAt } from '../../src/store/ids/repairs/versions.js';
-import { Rows } from '../../src/store/rows/rows.js';
+import { removeVersion, renewFields, versionsAt } from '../../src/store/data-types/versions.js';
+import { Rows } from '../../src/store/replica/rows/rows.js';
 import { JournalReader } from '../../src/sync/journal/journal-reader.js';
 import { JournalWriter } from '../../src/sync/journal/journal-writer.js';
 import { newStatistics, runSeed } from '../../src/testing/index.js';

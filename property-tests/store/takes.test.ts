@@ -7,7 +7,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import type { Actor } from '../../src/base/actor.js';
 import { documentKey, documentPrefix } from '../../src/base/collection-name.js';
-import { Homes } from '../../src/store/collections/homes.js';
+import { Homes } from '../../src/store/features/collections/homes.js';
 import { Random } from '../../src/testing/random.js';
 import { code } from '../../test/error-code.js';
 import { Lab, type LabNode } from '../../test/sync/lab.js';

@@ -4,7 +4,7 @@
  * must leave nothing behind after that.
  */
 import { describe, expect, it } from 'vitest';
-import { EXPIRED, INTERNAL } from '../../src/store/cells/cells.js';
+import { EXPIRED, INTERNAL } from '../../src/store/replica/cells/cells.js';
 import type { Engine } from '../../src/store/engine.js';
 import type { Random } from '../../src/testing/random.js';
 import type { LabNode } from '../../test/sync/lab.js';

@@ -2,7 +2,7 @@
  * Records all messages that one node sends to another during a session which contains every kind of message. Tests replay the
  * recording, unchanged or damaged, to a node in the same initial state as the receiver.
  */
-import { cellDigest } from '../../src/store/digests/digest.js';
+import { cellDigest } from '../../src/store/replica/digests/digest.js';
 import type { Engine } from '../../src/store/engine.js';
 import { Deflation } from '../../src/node/cluster/peers/deflate.js';
 import { testIdentity } from '../../src/testing/identity.js';

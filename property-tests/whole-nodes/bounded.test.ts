@@ -1,6 +1,6 @@
 /** Bounded counters go on selling when regions are lost, and nodes restart. */
 import { expect, it } from 'vitest';
-import type { Bounded } from '../../src/store/handles/bounded.js';
+import type { Bounded } from '../../src/store/data-types/handles/bounded.js';
 import { newStatistics } from '../../src/testing/simulator/statistics.js';
 import { Client, RedisConnection } from './clients.js';
 import { Program } from './environment/program.js';

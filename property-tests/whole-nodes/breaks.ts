@@ -113,7 +113,11 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     check: 'presence',
     plan: { severity: 'handovers', partitions: 1, regions: ['eu'], nodes: 2, workloads: ['calls'] },
     edits: [
-      ['store/shares/leases.ts', 'this.#registerOf(name).values()', '[this.#registerOf(name).get()].filter(Boolean)'],
+      [
+        'store/data-types/shares/leases.ts',
+        'this.#registerOf(name).values()',
+        '[this.#registerOf(name).get()].filter(Boolean)',
+      ],
     ],
   },
   'one-read-quorum': {
@@ -126,13 +130,13 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     bug: 'an heir spends the rights of a node that is only presumed dead',
     check: 'oversold',
     plan: { ...CALM, finale: 'presumed dead' },
-    edits: [['store/escrow/former-members.ts', "return state === 'off';", 'return true;']],
+    edits: [['store/writes/escrow/former-members.ts', "return state === 'off';", 'return true;']],
   },
   'mutual-refusal': {
     bug: 'nodes that each wait for most of a balance keep their rights',
     check: 'debit',
     plan: { ...CALM, regions: ['eu', 'us', 'ap'], nodes: 3, workloads: ['sellable'] },
-    edits: [['store/escrow/rights-policy.ts', 'precedesGiver ? Math.min(lack, unused) : 0', '0']],
+    edits: [['store/writes/escrow/rights-policy.ts', 'precedesGiver ? Math.min(lack, unused) : 0', '0']],
   },
   'unsaved-confirmation': {
     bug: 'a write with `durable: disk` is confirmed before the disk has it',
@@ -146,7 +150,7 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     plan: { severity: 'handovers', partitions: 1, regions: ['eu'], nodes: 2, workloads: ['gauges'] },
     edits: [
       ['node/service/shares.ts', 'share.guard.onRollback(', 'void ('],
-      ['store/handles/gauge.ts', /[\w.]+\.onRollback\(/g, 'void ('],
+      ['store/data-types/handles/gauge.ts', /[\w.]+\.onRollback\(/g, 'void ('],
     ],
   },
   'write-while-loading': {
@@ -181,7 +185,7 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     bug: 'cleanup does not wait for an evicted server',
     check: 'renewed',
     plan: { severity: 'cuts', partitions: 1, skewMs: 0, faults: ['eviction'], workloads: ['renewals'] },
-    edits: [['store/forgetting/frontier.ts', "scope === 'all' &&", 'false &&']],
+    edits: [['store/writes/forgetting/frontier.ts', "scope === 'all' &&", 'false &&']],
   },
   'seeds-only': {
     bug: 'after `dropAfterMs`, a node dials only its seeds',
@@ -204,37 +208,39 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     bug: "a client's earlier write at its former node outlives its later one",
     check: 'lives',
     plan: LIVES,
-    edits: [['store/ids/repairs/supersession.ts', '...this.#overwritesOf(version), ', '']],
+    edits: [['store/features/ids/repairs/supersession.ts', '...this.#overwritesOf(version), ', '']],
   },
   'twin-stays': {
     bug: 'the removal of one execution of a write leaves the other',
     check: 'lives',
     plan: LIVES,
-    edits: [['store/ids/repairs/supersession.ts', ', ...this.#removedTwinsOf(version)', '']],
+    edits: [['store/features/ids/repairs/supersession.ts', ', ...this.#removedTwinsOf(version)', '']],
   },
   'take-keeps': {
     bug: '`take` leaves the amount in the counter',
     check: 'taken',
     plan: CALLS,
-    edits: [['store/handles/counter.ts', 'else this.reset();', '']],
+    edits: [['store/data-types/handles/counter.ts', 'else this.reset();', '']],
   },
   'unordered-top': {
     bug: 'keys with equal values are in the wrong order in `top`',
     check: 'totals',
     plan: CALLS,
-    edits: [['store/totals/group-sums.ts', 'compareKeys(key, other.key) < 0', 'compareKeys(key, other.key) > 0']],
+    edits: [
+      ['store/features/totals/group-sums.ts', 'compareKeys(key, other.key) < 0', 'compareKeys(key, other.key) > 0'],
+    ],
   },
   'stale-row': {
     bug: 'a row of a followed table keeps the documents that have left it',
     check: 'tables',
     plan: CALLS,
-    edits: [['store/totals/table.ts', 'this.#change(row, inputs, -1);', '']],
+    edits: [['store/features/totals/table.ts', 'this.#change(row, inputs, -1);', '']],
   },
   'endless-day': {
     bug: 'a followed table of today does not begin again at midnight',
     check: 'tables',
     plan: CALLS,
-    edits: [['store/totals/totals-view.ts', 'this.#move(reach, span);', ';']],
+    edits: [['store/features/totals/totals-view.ts', 'this.#move(reach, span);', ';']],
   },
   'inclusive-end': {
     bug: 'the sum of a window includes the bucket that starts at its end',
@@ -252,7 +258,7 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     bug: 'a restarted node frees the rights of a durableOnly counter although other nodes have restarted too',
     check: 'oversold',
     plan: { ...CREDIT, severity: 'crashes', partitions: 1, fsync: '1s', faults: ['reboot', 'snapshot'] },
-    edits: [['store/escrow/witnesses.ts', 'recorded === hash ? since : []', 'since']],
+    edits: [['store/writes/escrow/witnesses.ts', 'recorded === hash ? since : []', 'since']],
   },
   'update-persists': {
     bug: 'an update removes the expiry of a document',
@@ -260,7 +266,7 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     plan: CALLS,
     edits: [
       [
-        'store/collections/collection.ts',
+        'store/features/collections/collection.ts',
         'requested ?? this.#expiryToRewrite(key, ttl)',
         'requested ?? Number.MAX_SAFE_INTEGER',
       ],

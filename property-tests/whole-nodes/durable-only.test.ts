@@ -1,8 +1,8 @@
 /** A `durableOnly` counter keeps its rights over a reboot, but only if other nodes can vouch for its uses. */
 import { describe, expect, it } from 'vitest';
 import { register, values } from '../../src/crdt/register/register.js';
-import { RESERVED, reservedKey } from '../../src/store/reserved-names.js';
-import type { Bounded } from '../../src/store/handles/bounded.js';
+import { RESERVED, reservedKey } from '../../src/store/replica/reserved-names.js';
+import type { Bounded } from '../../src/store/data-types/handles/bounded.js';
 import { newStatistics } from '../../src/testing/simulator/statistics.js';
 import { extent, seeds } from '../runs.js';
 import { folderOf, snapshotOf } from './environment/file-system.js';

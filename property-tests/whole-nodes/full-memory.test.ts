@@ -1,6 +1,6 @@
 /** If the live data fits, regions converge after a cut and accept writes, although the transfer does not fit beside it. */
 import { describe, expect, it } from 'vitest';
-import type { Store } from '../../src/store/store.js';
+import type { Store } from '../../src/store/api/store.js';
 import { newStatistics } from '../../src/testing/simulator/statistics.js';
 import { Program } from './environment/program.js';
 import { strike } from './faults.js';

@@ -1,5 +1,5 @@
 /** Counts the work that has outlasted the grace period, the short lease and the retention of ids. */
-import type { SpoolPort } from '../../src/store/frames/spool.js';
+import type { SpoolPort } from '../../src/store/replica/frames/spool.js';
 import type { Plan } from './plan.js';
 import type { Trial } from './promises.js';
 

@@ -11,7 +11,7 @@
  * The chaos runner calls `write` and `check` during the run. At the end it calls `judge` for each region, and
  * `judgeTogether` for all regions. The checks return one line per violation.
  */
-import type { BoundedOptions } from '../../src/store/handles/bounded.js';
+import type { BoundedOptions } from '../../src/store/data-types/handles/bounded.js';
 import type { Database } from '../../src/client/database.js';
 import { MerganserError } from '../../src/base/error.js';
 import type { WorkloadClient, Workload } from './workload.js';

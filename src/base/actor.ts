@@ -41,7 +41,7 @@ export class ActorTable {
    * value that they saw last, to detect that their results are stale.
    */
   visibilityVersion = 0;
-  /** The grants of leases whose members are visible here (store/shares/leased-members.ts). */
+  /** The grants of leases whose members are visible here (store/data-types/shares/leased-members.ts). */
   validGrants: Set<string> = new Set();
   /**
    * Incremented each time an actor is defined or redefined. A peer confirms the version that it has received, and is

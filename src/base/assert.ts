@@ -8,5 +8,5 @@ export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new Error(`invariant broken: ${message}`);
 }
 
-/** Whether new replicas also make the checks that are too costly for production (store/verification.ts). */
+/** Whether new replicas also make the checks that are too costly for production (store/replica/verification.ts). */
 export const verifying = { isOn: false };

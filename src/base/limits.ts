@@ -107,7 +107,7 @@ export const MAX_OPERAND_BYTES: number = 2 << 20;
 export const MAX_SETTINGS_BYTES: number = 4096;
 /**
  * A session token (for reading one's own writes; not an access token) or a log cursor. Both encode a version vector,
- * and this length allows some thousand actors. store/tokens/dot-codec.ts: a longer text is invalid.
+ * and this length allows some thousand actors. store/replica/tokens/dot-codec.ts: a longer text is invalid.
  */
 export const MAX_TOKEN_CHARACTERS: number = 65_536;
 /**
@@ -122,13 +122,13 @@ export const MAX_ERROR_BYTES: number = 4096;
 
 /**
  * Fields of a document in a collection, which is written in one step of about ten milliseconds.
- * store/collections/collection.ts: BAD_ARGUMENT.
+ * store/features/collections/collection.ts: BAD_ARGUMENT.
  */
 export const MAX_DOCUMENT_FIELDS: number = 2000;
 /**
  * Fields, and elements of set fields, that one write of a document may replace or remove. The write is atomic, so it
  * cannot pause. The limit leaves room for a document to which five regions have each added MAX_DOCUMENT_FIELDS
- * different fields. store/collections/wide-documents.ts: VALUE_TOO_LARGE.
+ * different fields. store/features/collections/wide-documents.ts: VALUE_TOO_LARGE.
  */
 export const MAX_DOCUMENT_CHANGES: number = 5 * MAX_DOCUMENT_FIELDS;
 /**
@@ -145,7 +145,7 @@ export const MAX_TRANSACTION_BYTES: number = 65 << 20;
 export const MAX_TRANSACTION_CHANGES: number = 2 * MAX_TRANSACTION_WRITES;
 /**
  * Values that one write, or the transaction of a client, may add to unique indexes. Each takes a few microseconds.
- * store/collections/unique.ts: BAD_VALUE; node/service/operations.ts: BAD_ARGUMENT.
+ * store/features/collections/unique.ts: BAD_VALUE; node/service/operations.ts: BAD_ARGUMENT.
  */
 export const MAX_UNIQUE_LOOKUPS: number = 10_000;
 
@@ -183,7 +183,7 @@ export const MAX_CLIENT_SNAPSHOTS: number = 4;
 export const MAX_SNAPSHOT_MS: number = 600_000;
 /**
  * How long nodes keep a session with `exactlyOnce` after its client was lost. Until then, counters keep a separate sum
- * for the session, which makes its retries idempotent (store/handles/session-sums.ts). Afterwards that sum is folded
+ * for the session, which makes its retries idempotent (store/data-types/handles/session-sums.ts). Afterwards that sum is folded
  * into the counter, and a retried increment would count twice.
  */
 export const EXACTLY_ONCE_MS: number = 3_600_000;

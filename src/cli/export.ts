@@ -1,7 +1,7 @@
 /** `merganser export` and `merganser import`: keys as JSON lines. */
 import { pipeline } from 'node:stream/promises';
 import { MerganserError } from '../base/error.js';
-import type { ImportSummary } from '../store/export/key-import.js';
+import type { ImportSummary } from '../store/api/export/key-import.js';
 import { download } from './download.js';
 import { inUtf8, isStream, STDIO } from './files.js';
 import { ProgressLine } from './progress-line.js';

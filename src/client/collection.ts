@@ -21,15 +21,21 @@ import { listChanges } from './list-changes.js';
 import { deepCopy } from './same.js';
 import { toOperand } from '../base/value.js';
 import { NO_PARTS } from '../crdt/bounded/escrow-parts.js';
-import type { FieldValue } from '../store/handles/map.js';
-import type { AnyDocument, Change, CollectionOptions, Entry, TakeOptions } from '../store/collections/collection.js';
-import type { CollectionKeysOptions } from '../store/collections/ids.js';
-import { idInParts, newIdOf } from '../store/collections/key-parts.js';
-import type { CollectionPolicy, StoredPolicy } from '../store/collections/policy.js';
-import type { Query } from '../store/collections/query.js';
-import { checkSchema, type StandardSchema, validate, validateChanges } from '../store/collections/schema.js';
-import type { Explanation } from '../store/collections/search.js';
-import type { UniqueValues } from '../store/collections/unique.js';
+import type { FieldValue } from '../store/data-types/handles/map.js';
+import type {
+  AnyDocument,
+  Change,
+  CollectionOptions,
+  Entry,
+  TakeOptions,
+} from '../store/features/collections/collection.js';
+import type { CollectionKeysOptions } from '../store/features/collections/ids.js';
+import { idInParts, newIdOf } from '../store/features/collections/key-parts.js';
+import type { CollectionPolicy, StoredPolicy } from '../store/features/collections/policy.js';
+import type { Query } from '../store/features/collections/query.js';
+import { checkSchema, type StandardSchema, validate, validateChanges } from '../store/features/collections/schema.js';
+import type { Explanation } from '../store/features/collections/search.js';
+import type { UniqueValues } from '../store/features/collections/unique.js';
 import { Op } from '../protocol/methods.js';
 import { toSentQuery, toSentSelection } from '../protocol/query-codec.js';
 import type { RightsOptions } from './bounded-handle.js';
@@ -53,7 +59,12 @@ import { anyTypeTarget, newTarget, STORE_TARGET, type Target } from './target.js
 import { refuseSecondOptions } from './second-options.js';
 import { type TotalsHandle, totalsOf } from './totals.js';
 import { addWithId } from '../base/write-id.js';
-import type { GroupKey, QueryTableOptions, QueryTotalsOptions, TotalsTable } from '../store/totals/totals-request.js';
+import type {
+  GroupKey,
+  QueryTableOptions,
+  QueryTotalsOptions,
+  TotalsTable,
+} from '../store/features/totals/totals-request.js';
 import { parseRetention } from '../base/retention.js';
 
 /** Options of `take`. */

@@ -12,7 +12,7 @@ import { checkKey } from '../base/key.js';
 import { IN_PAGE } from '../base/in-page.js';
 import { checkKnown, NO_OPTIONS, type NoOptions } from '../base/known-options.js';
 import type { TypeName } from '../crdt/crdt.js';
-import type { AnyDocument, CollectionOptions } from '../store/collections/collection.js';
+import type { AnyDocument, CollectionOptions } from '../store/features/collections/collection.js';
 import type { Welcome } from '../protocol/answer.js';
 import type { HandleOptions } from '../protocol/key-target.js';
 import { Op } from '../protocol/methods.js';
@@ -33,16 +33,21 @@ import { clientUrls, encryptedClientUrls } from './client-urls.js';
 import type { Snapshot } from './snapshot.js';
 import { Target } from './target.js';
 import { type TotalsHandle, totalsOf } from './totals.js';
-import type { GroupKey, PrefixTableOptions, PrefixTotalsOptions, TotalsTable } from '../store/totals/totals-request.js';
+import type {
+  GroupKey,
+  PrefixTableOptions,
+  PrefixTotalsOptions,
+  TotalsTable,
+} from '../store/features/totals/totals-request.js';
 import { runTransaction, type Transaction, type TransactionOptions } from './transaction.js';
 import { afterThisTurn } from './turn.js';
 import { refuseSecondOptions } from './second-options.js';
 import type { ChangePage } from '../protocol/changes.js';
 import { type ChangesOptions, followChanges } from './changes.js';
 import { isSame } from './same.js';
-import type { KeySettings } from '../store/key-settings.js';
+import type { KeySettings } from '../store/api/key-settings.js';
 import type { WriteOutcome } from '../base/write-id.js';
-import type { LeaseStatus } from '../store/shares/lease-ports.js';
+import type { LeaseStatus } from '../store/replica/lease-ports.js';
 import { retentionWarnings } from '../base/retention.js';
 import { warn } from './warn.js';
 

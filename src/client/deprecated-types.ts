@@ -1,7 +1,7 @@
 /** The names that the first release had for the types of handles. `ClientHandle` covers all types. */
 import type { Estimate } from '../crdt/sketches/space-saving.js';
-import type { Log } from '../store/handles/log.js';
-import type { Register } from '../store/handles/register.js';
+import type { Log } from '../store/data-types/handles/log.js';
+import type { Register } from '../store/data-types/handles/register.js';
 import type { ClientHandle, LogHandle as LogMethods } from './handles.js';
 
 export type BoundedHandle = ClientHandle<'bounded'>;

@@ -3,7 +3,7 @@
  * methods sends an operation to the node through `this.calls` (calls.ts), as `send(code, options, ...operands)` for a
  * write, or likewise with `read` or `subscribe`. `calls.promised` turns an exception of its callback into a rejection.
  *
- * The methods and their documentation are those of the store's handles (store/handles), with promises as results and
+ * The methods and their documentation are those of the store's handles (store/data-types/handles), with promises as results and
  * call options as the last argument. `Handle.for` (handle.ts) generates most of them. This file has three parts:
  *
  *   1. handwritten classes, with the methods that convert their arguments or results
@@ -16,15 +16,15 @@ import { checkKnown, type NoOptions } from '../base/known-options.js';
 import type { BuiltIn, TypeName } from '../crdt/crdt.js';
 import type { Schema } from '../crdt/schema.js';
 import { Op } from '../protocol/methods.js';
-import type { List } from '../store/handles/list.js';
-import type { Log, LogPage } from '../store/handles/log.js';
-import type { Fields, FieldValue } from '../store/handles/map.js';
-import type { Member, MembersOptions as PageOptions } from '../store/handles/presence.js';
-import type { Register } from '../store/handles/register.js';
+import type { List } from '../store/data-types/handles/list.js';
+import type { Log, LogPage } from '../store/data-types/handles/log.js';
+import type { Fields, FieldValue } from '../store/data-types/handles/map.js';
+import type { Member, MembersOptions as PageOptions } from '../store/data-types/handles/presence.js';
+import type { Register } from '../store/data-types/handles/register.js';
 import type { ExpiryOptions } from '../base/expiry-time.js';
-import type { Handles } from '../store/handle-source.js';
-import type { Stream } from '../store/handles/stream.js';
-import type { Store } from '../store/store.js';
+import type { Handles } from '../store/data-types/handle-source.js';
+import type { Stream } from '../store/data-types/handles/stream.js';
+import type { Store } from '../store/api/store.js';
 import { BoundedHandle } from './bounded-handle.js';
 import {
   type CallOptions,

@@ -2,21 +2,27 @@
 export { ERRORS, MerganserError } from '../base/error.js';
 export { registerClientType } from '../protocol/key-target.js';
 export { connect, createClient, Database } from './database.js';
-export type { BoundedOptions, Lost } from '../store/handles/bounded.js';
-export type { ListElement } from '../store/handles/list.js';
-export type { LogEntry, LogPage } from '../store/handles/log.js';
-export type { FieldType } from '../store/handles/map.js';
-export type { Member } from '../store/handles/presence.js';
-export type { Scored } from '../store/handles/sorted.js';
-export type { StreamEntry } from '../store/handles/stream-cells.js';
-export type { Day, Series } from '../store/handles/window.js';
-export type { AnyDocument, Change, CollectionOptions, Entry, TakeOptions } from '../store/collections/collection.js';
-export type { CollectionKeysOptions } from '../store/collections/ids.js';
-export type { CollectionPolicy, StoredPolicy } from '../store/collections/policy.js';
-export type { Query } from '../store/collections/query.js';
-export type { UniqueValues } from '../store/collections/unique.js';
-export type { Explanation } from '../store/collections/search.js';
-export type { StandardSchema } from '../store/collections/schema.js';
+export type { BoundedOptions, Lost } from '../store/data-types/handles/bounded.js';
+export type { ListElement } from '../store/data-types/handles/list.js';
+export type { LogEntry, LogPage } from '../store/data-types/handles/log.js';
+export type { FieldType } from '../store/data-types/handles/map.js';
+export type { Member } from '../store/data-types/handles/presence.js';
+export type { Scored } from '../store/data-types/handles/sorted.js';
+export type { StreamEntry } from '../store/data-types/handles/stream-cells.js';
+export type { Day, Series } from '../store/data-types/handles/window.js';
+export type {
+  AnyDocument,
+  Change,
+  CollectionOptions,
+  Entry,
+  TakeOptions,
+} from '../store/features/collections/collection.js';
+export type { CollectionKeysOptions } from '../store/features/collections/ids.js';
+export type { CollectionPolicy, StoredPolicy } from '../store/features/collections/policy.js';
+export type { Query } from '../store/features/collections/query.js';
+export type { UniqueValues } from '../store/features/collections/unique.js';
+export type { Explanation } from '../store/features/collections/search.js';
+export type { StandardSchema } from '../store/features/collections/schema.js';
 export type { Collection, CollectionWrites, TakeCallOptions } from './collection.js';
 export type { ErrorCode } from '../base/error.js';
 export type { Versions } from '../base/transaction-conditions.js';
@@ -37,8 +43,8 @@ export type { ConnectOptions } from './connect-options.js';
 export type { Connected, DatabaseEvents, DatabaseStatus } from './database.js';
 export type { ChangePage, KeyChange } from '../protocol/changes.js';
 export type { ChangesOptions } from './changes.js';
-export type { LeaseStatus } from '../store/shares/lease-ports.js';
-export type { KeySettings } from '../store/key-settings.js';
+export type { LeaseStatus } from '../store/replica/lease-ports.js';
+export type { KeySettings } from '../store/api/key-settings.js';
 export type {
   Figure,
   GroupKey,
@@ -49,7 +55,7 @@ export type {
   Totals,
   TotalsRow,
   TotalsTable,
-} from '../store/totals/totals-request.js';
+} from '../store/features/totals/totals-request.js';
 export type { TotalsHandle } from './totals.js';
 export type { KeysOptions } from './keys.js';
 export type { Snapshot, SnapshotCollection } from './snapshot.js';
@@ -86,7 +92,7 @@ export type {
   Top as StoreTop,
   Unique as StoreUnique,
   Window as StoreWindow,
-} from '../store/handle-source.js';
+} from '../store/data-types/handle-source.js';
 export type { Transaction, TransactionOptions, Writer } from './transaction.js';
 export type * from './deprecated-types.js';
 export type { WriteId, WriteOutcome } from '../base/write-id.js';

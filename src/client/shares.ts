@@ -6,7 +6,7 @@
  *   policies   the policies that the session has declared for collections
  *
  * Shares and sums belong to this session alone. Other programs may have changed a policy since, so a node applies a
- * resent policy only if it knows no other policy (store/collections/policy.ts). Expiries are not resent, because that
+ * resent policy only if it knows no other policy (store/features/collections/policy.ts). Expiries are not resent, because that
  * would override the changes of other programs in all regions.
  *
  * Example: the client sets the gauge `calls` to 3 at node A. A crashes, and the share of 3 ends with it. The client

@@ -4,7 +4,7 @@
  */
 import { MerganserError } from '../base/error.js';
 import { checkKnown, NO_OPTIONS, type NoOptions } from '../base/known-options.js';
-import type { AnyDocument } from '../store/collections/collection.js';
+import type { AnyDocument } from '../store/features/collections/collection.js';
 import type { TypeName } from '../crdt/crdt.js';
 import { Op } from '../protocol/methods.js';
 import type { Operation } from '../protocol/operands.js';

@@ -6,7 +6,7 @@ import { toOperand } from '../base/value.js';
 import { Op } from '../protocol/methods.js';
 import { checkWellFormed } from '../base/element.js';
 import { toSentSelection } from '../protocol/query-codec.js';
-import { type GroupKey, PREFIX_OPTIONS, QUERY_OPTIONS, type Totals } from '../store/totals/totals-request.js';
+import { type GroupKey, PREFIX_OPTIONS, QUERY_OPTIONS, type Totals } from '../store/features/totals/totals-request.js';
 import type { CallOptions, SubscribeOptions } from './call-options.js';
 import { type Calls, type Unsubscribe, withCallerErrors } from './calls.js';
 

@@ -189,24 +189,24 @@ export interface Crdt {
   readonly cumulative?: true;
   /**
    * Whether each operation, a removal too, changes only the slot of its own actor. A repair then joins two states slot
-   * by slot, even if one of them knows more operations (store/digests/repair.ts).
+   * by slot, even if one of them knows more operations (store/replica/digests/repair.ts).
    */
   readonly hasIndependentSlots?: true;
   /** Whether states can become tombstones (`isGhost`). Implied by `causal` and by `cumulative`. */
   readonly hasGhosts?: true;
   /**
-   * The number by which a live field is ordered within its key (store/indexes/order-tree.ts); undefined if this replica
+   * The number by which a live field is ordered within its key (store/replica/indexes/order-tree.ts); undefined if this replica
    * currently hides the field.
    */
   readonly score?: (slots: Slots, head: number) => number | undefined;
-  /** For types whose state determines when a key expires (store/expiry/key-expiry.ts). */
+  /** For types whose state determines when a key expires (store/data-types/expiry/key-expiry.ts). */
   readonly expiry?: {
     /** Milliseconds since 1970, or NEVER. */
     time(slots: Slots, head: number): number;
     /** The slot that determines the time, or NO_SLOT. */
     slot(slots: Slots, head: number): number;
   };
-  /** For types whose values can be entries of a cache (store/caches/caches.ts). */
+  /** For types whose values can be entries of a cache (store/replica/caches/caches.ts). */
   readonly cache?: {
     /** Whether `evict` would release anything. */
     isEvictable(slots: Slots, head: number): boolean;
@@ -215,7 +215,7 @@ export interface Crdt {
     /** Encodes the canonical state without the entries that some replicas may have evicted. */
     canonical(slots: Slots, head: number, w: Writer): void;
   };
-  /** Whether nodes pass rights to each other after a merged change, as in bounded counters (store/escrow/rights.ts). */
+  /** Whether nodes pass rights to each other after a merged change, as in bounded counters (store/writes/escrow/rights.ts). */
   readonly isRebalanced?: true;
 
   // For speed only.

@@ -1,4 +1,4 @@
-/** Maps tags and names to data types. The store registers them (store/data-type.ts). */
+/** Maps tags and names to data types. The store registers them (store/data-types/data-type.ts). */
 import { assert } from '../base/assert.js';
 import { type Crdt, FIRST_REGISTERED_TAG, LAST_TAG } from './crdt.js';
 import { internalName } from './own-names.js';

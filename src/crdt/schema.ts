@@ -1,7 +1,7 @@
 /**
  * The table of the built-in data types and their methods. In messages, a *tag* identifies a type, a *code* identifies a
  * method, and the *operands* are the method's arguments. A node executes a method on a *handle*, the class with the API
- * of the type (`src/store/handles`).
+ * of the type (`src/store/data-types/handles`).
  *
  * The protocol, the SDK and the console are all driven by this table. It contains only data, so that a client can
  * import it without the implementations of the types.

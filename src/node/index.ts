@@ -51,8 +51,8 @@ export type {
 } from '../objects/object-store.js';
 export type { ObjectsStatus, QueueStatus } from '../objects/status.js';
 export type { JwtIssuerOptions } from './access/jwt-options.js';
-export type { ReadableName } from '../store/cells/cell-path.js';
-export type { ExactDigest } from '../store/digests/exact-digest.js';
+export type { ReadableName } from '../store/replica/cells/cell-path.js';
+export type { ExactDigest } from '../store/replica/digests/exact-digest.js';
 export type { NodeState } from '../sync/membership/member-table.js';
 export type { PartitionHolder, PartitionMove, PartitionsStatus } from '../sync/partitions/overview.js';
 export type { CopyState, Ending } from '../sync/partitions/partition-map.js';
@@ -72,25 +72,32 @@ export type {
   CollectionOptions,
   Entry,
   TakeOptions,
-} from '../store/collections/collection.js';
-export type { CollectionKeysOptions } from '../store/collections/ids.js';
-export type { CollectionPolicy, StoredPolicy } from '../store/collections/policy.js';
-export type { Comparison, Condition, Conditions, Query, QueryOptions, Scalar } from '../store/collections/query.js';
-export type { UniqueValues } from '../store/collections/unique.js';
-export type { SnapshotCollection } from '../store/collections/snapshot-collection.js';
-export type { StandardSchema } from '../store/collections/schema.js';
-export type { Explanation } from '../store/collections/search.js';
-export type * from '../store/handle-source.js';
-export type { Snapshot } from '../store/snapshots/snapshot.js';
-export { Store, type Synchronous, type TransactionOptions } from '../store/store.js';
-export type { DocumentFunction, YjsArray, YjsDocument, YjsMap, YjsText } from '../store/yjs/yjs-document.js';
-export type { TokenDot } from '../store/tokens/dot-codec.js';
-export type { Coverage } from '../store/tokens/token-coverage.js';
+} from '../store/features/collections/collection.js';
+export type { CollectionKeysOptions } from '../store/features/collections/ids.js';
+export type { CollectionPolicy, StoredPolicy } from '../store/features/collections/policy.js';
+export type {
+  Comparison,
+  Condition,
+  Conditions,
+  Query,
+  QueryOptions,
+  Scalar,
+} from '../store/features/collections/query.js';
+export type { UniqueValues } from '../store/features/collections/unique.js';
+export type { SnapshotCollection } from '../store/features/collections/snapshot-collection.js';
+export type { StandardSchema } from '../store/features/collections/schema.js';
+export type { Explanation } from '../store/features/collections/search.js';
+export type * from '../store/data-types/handle-source.js';
+export type { Snapshot } from '../store/features/snapshots/snapshot.js';
+export { Store, type Synchronous, type TransactionOptions } from '../store/api/store.js';
+export type { DocumentFunction, YjsArray, YjsDocument, YjsMap, YjsText } from '../store/data-types/yjs/yjs-document.js';
+export type { TokenDot } from '../store/replica/tokens/dot-codec.js';
+export type { Coverage } from '../store/replica/tokens/token-coverage.js';
 export type { ChangesOptions } from './assembly/embedded-changes.js';
 export type { ChangePage, KeyChange } from '../protocol/changes.js';
-export type { LeaseStatus } from '../store/shares/lease-ports.js';
-export type { KeySettings } from '../store/key-settings.js';
-export type { TotalsHandle } from '../store/totals/totals-handle.js';
+export type { LeaseStatus } from '../store/replica/lease-ports.js';
+export type { KeySettings } from '../store/api/key-settings.js';
+export type { TotalsHandle } from '../store/features/totals/totals-handle.js';
 export type { WriteId, WriteOutcome } from '../base/write-id.js';
 export type {
   Figure,
@@ -102,4 +109,4 @@ export type {
   Totals,
   TotalsRow,
   TotalsTable,
-} from '../store/totals/totals-request.js';
+} from '../store/features/totals/totals-request.js';

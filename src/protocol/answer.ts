@@ -119,7 +119,7 @@ export interface NodeMessageHandler {
   /**
    * Set by PARTS_FOR_NEW_IDS: a bit set of the hash partitions of document keys that this node owns. `Collection.add`
    * chooses ids in them, so that the node can hand out these documents (`take`) without contacting another node
-   * (store/collections/key-parts.ts).
+   * (store/features/collections/key-parts.ts).
    */
   partsForNewIds?: number | undefined;
 }

@@ -1,8 +1,8 @@
-/** The read `changes`, which returns a page of the keys with a prefix (store/feeds/key-feeds.ts). */
+/** The read `changes`, which returns a page of the keys with a prefix (store/features/feeds/key-feeds.ts). */
 import { MerganserError } from '../base/error.js';
 import { decoded } from '../base/limited-decoding.js';
-import type { ChangePage } from '../store/feeds/key-feeds.js';
-import type { KeyChange } from '../store/feeds/key-state.js';
+import type { ChangePage } from '../store/features/feeds/key-feeds.js';
+import type { KeyChange } from '../store/features/feeds/key-state.js';
 import { readFields } from './collections.js';
 import type { Operation } from './operands.js';
 

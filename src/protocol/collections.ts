@@ -19,9 +19,9 @@ import { openValue } from '../base/encoded-items.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
 import { decodeLimited } from '../base/limited-decoding.js';
-import type { AnyDocument } from '../store/collections/collection.js';
-import type { CollectionKeysOptions } from '../store/collections/ids.js';
-import type { Query } from '../store/collections/query.js';
+import type { AnyDocument } from '../store/features/collections/collection.js';
+import type { CollectionKeysOptions } from '../store/features/collections/ids.js';
+import type { Query } from '../store/features/collections/query.js';
 import type { Operation } from './operands.js';
 import { restoreQuery } from './query-reader.js';
 

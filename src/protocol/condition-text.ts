@@ -1,5 +1,5 @@
 /** Reads the operands of conditions from text, which has no types: in a URL, and in the filters of the console. */
-import type { Scalar } from '../store/collections/query.js';
+import type { Scalar } from '../store/features/collections/query.js';
 
 /** A number as in JSON. */
 const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?$/i;

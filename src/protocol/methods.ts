@@ -27,7 +27,7 @@ export interface Method {
   readonly effect?: 'write' | 'delete';
   /** Whether the write adds no content, so that `ttl` and `expireAt` are refused. Implied for deletions. */
   readonly noExpiry?: true;
-  /** The method that the node calls on the key's handle (store/handles/), if its name differs from the SDK's name. */
+  /** The method that the node calls on the key's handle (store/data-types/handles/), if its name differs from the SDK's name. */
   readonly handleMethod?: string;
   /** A variant of that method that only serves clients. Those of the built-in types are in served-by.ts. */
   readonly servedBy?: string;

@@ -5,7 +5,7 @@
  */
 import { withMembers } from '../base/deprecated.js';
 import { nameToRegister } from '../crdt/own-names.js';
-import { addDataType, type DataType } from '../store/data-type.js';
+import { addDataType, type DataType } from '../store/data-types/data-type.js';
 import type { MethodList } from './deprecated-methods.js';
 import { presentCrdt } from './deprecated.js';
 import { registerClientType } from './key-target.js';

@@ -1,5 +1,5 @@
 /**
- * By the code of a method, the internal variant that a node calls on the handle (store/handles/handle.ts). It is apart
+ * By the code of a method, the internal variant that a node calls on the handle (store/data-types/handles/handle.ts). It is apart
  * from the table of methods, which every web page loads.
  */
 import { Op } from './methods.js';

@@ -2,7 +2,7 @@
 import { checkString } from '../base/argument.js';
 import { checkCollectionName, documentPrefix } from '../base/collection-name.js';
 import { decoded } from '../base/limited-decoding.js';
-import type { TotalsRequest } from '../store/totals/totals-request.js';
+import type { TotalsRequest } from '../store/features/totals/totals-request.js';
 import { readFields } from './collections.js';
 import type { Operation } from './operands.js';
 import { restoreQuery } from './query-reader.js';

@@ -13,7 +13,7 @@ export { anyLive, cloneObjects, type EntryStorage } from '../crdt/merge/observed
 export { forgetDots, type Holding, mergeDots, NUMBERS, OBJECTS, overwrite } from './deprecated.js';
 export { CELL, type Slots } from '../crdt/memory/slots.js';
 export type { VersionVector } from '../crdt/version-vector.js';
-export type { Access } from '../store/access.js';
-export { Handle } from '../store/handles/handle.js';
+export type { Access } from '../store/writes/access.js';
+export { Handle } from '../store/data-types/handles/handle.js';
 export type { Method } from './methods.js';
 export { type CompleteType, registerType } from './register-type.js';

@@ -4,7 +4,7 @@
  */
 import { OLDEST_PROTOCOL, PROTOCOL } from '../base/protocol-version.js';
 import type { Member } from './membership/member.js';
-import type { Replica } from '../store/replica.js';
+import type { Replica } from '../store/replica/replica.js';
 import { requiredProtocol } from '../store/writes/version-gate.js';
 import { ActorNumbers } from './wire/actor-numbers.js';
 import type { Hello } from './wire/handshake.js';

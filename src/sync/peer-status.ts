@@ -1,5 +1,5 @@
 /** Collects the status of another member ("the peer") from the parts of the protocol, for `status` and the console. */
-import type { Replica } from '../store/replica.js';
+import type { Replica } from '../store/replica/replica.js';
 import type { Link } from './link.js';
 import type { Links } from './links.js';
 import type { Heartbeats } from './membership/heartbeats.js';

@@ -17,7 +17,7 @@
 import type { Crdt } from '../crdt/crdt.js';
 import type { ExpiryLimits } from '../crdt/window/window.js';
 import { NO_SLOT, type Slots } from '../crdt/memory/slots.js';
-import { NO_PARENT } from '../store/cells/cells.js';
+import { NO_PARENT } from '../store/replica/cells/cells.js';
 import type { Engine } from '../store/engine.js';
 import type { ActorOrder, Event } from './models/event.js';
 import type { Random } from './random.js';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { copyShort, isAsciiSpan, viewOf } from '../../src/base/span.js';
-import { NameBuffer } from '../../src/store/cells/name-buffer.js';
+import { NameBuffer } from '../../src/store/replica/cells/name-buffer.js';
 
 it('reading by words equals reading by bytes, at every length and position', () => {
   const bytes = Buffer.from('abcdefgéhijklmno');

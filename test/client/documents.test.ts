@@ -7,11 +7,11 @@ import { type Change, type Collection, createClient, type Database } from '../..
 import { NO_PARTS, PARTS } from '../../src/crdt/bounded/escrow-parts.js';
 import type { MerganserNode } from '../../src/node/index.js';
 import { Op } from '../../src/protocol/methods.js';
-import { Homes } from '../../src/store/collections/homes.js';
-import { partHash } from '../../src/store/collections/key-parts.js';
-import { Waiters } from '../../src/store/collections/waiters.js';
+import { Homes } from '../../src/store/features/collections/homes.js';
+import { partHash } from '../../src/store/features/collections/key-parts.js';
+import { Waiters } from '../../src/store/features/collections/waiters.js';
 import { engineOf } from '../../src/store/engine.js';
-import { Rights } from '../../src/store/escrow/rights.js';
+import { Rights } from '../../src/store/writes/escrow/rights.js';
 import { forgetExpired } from '../../src/node/service/result-window.js';
 import { TurnShare } from '../../src/node/runtime/turn-share.js';
 import { itAtSize } from '../at-size.js';

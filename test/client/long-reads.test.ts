@@ -8,7 +8,7 @@ import { resolveConnectOptions } from '../../src/client/connect-options.js';
 import { STORE_TARGET } from '../../src/client/target.js';
 import { Op } from '../../src/protocol/methods.js';
 import { operationOf } from '../../src/protocol/operation-codec.js';
-import { OpenTotals } from '../../src/store/totals/open-totals.js';
+import { OpenTotals } from '../../src/store/features/totals/open-totals.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../node/nodes.js';
 
 /** Holds each total after its first pages, as if it had many more, until the returned function is called. */

@@ -7,8 +7,8 @@ import { Gateway } from '../../src/node/frontends/sdk/gateway.js';
 import { Driver } from '../../src/node/cluster/driver.js';
 import { DelayedLink, type MerganserNode } from '../../src/node/index.js';
 import { Waits } from '../../src/node/cluster/waits.js';
-import { writeDots } from '../../src/store/tokens/dot-codec.js';
-import { SEED } from '../../src/store/tokens/session-token.js';
+import { writeDots } from '../../src/store/replica/tokens/dot-codec.js';
+import { SEED } from '../../src/store/replica/tokens/session-token.js';
 import { aClient, aCluster, aNode, atTheEnd, holdMessages, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
 

@@ -1,7 +1,7 @@
 /** A client's writes take effect in its order, although its node changes. */
 import { describe, expect, it, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
-import { versionsAt } from '../../src/store/ids/repairs/versions.js';
+import { versionsAt } from '../../src/store/data-types/versions.js';
 import { RawClient } from '../node/frontends/redis/raw-client.js';
 import { twoRegions } from '../node/frontends/redis/regions.js';
 import { aClient, aNode, urlOf } from '../node/nodes.js';

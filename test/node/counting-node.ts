@@ -34,9 +34,9 @@ import { GCProfiler, getHeapStatistics } from 'node:v8';
 import { Driver } from ${urlOf('node/cluster/driver')};
 import { createNode } from ${urlOf('node/index')};
 import { TransactionReader } from ${urlOf('protocol/transaction')};
-import { Cells, NO_PARENT } from ${urlOf('store/cells/cells')};
+import { Cells, NO_PARENT } from ${urlOf('store/replica/cells/cells')};
 import { engineOf } from ${urlOf('store/engine')};
-import { ROW_DEFAULTS } from ${urlOf('store/rows/row-policy')};
+import { ROW_DEFAULTS } from ${urlOf('store/replica/rows/row-policy')};
 
 // As in a node that has written its first thousand documents.
 ROW_DEFAULTS.patience = 0;

@@ -7,7 +7,7 @@ import { readLine } from '../../src/console/data/key-values.js';
 import { RANGES } from '../../src/crdt/settings.js';
 import { exportKeys, importKeys } from '../../src/node/storage/export.js';
 import { engineOf } from '../../src/store/engine.js';
-import { isImportable } from '../../src/store/export/plain-key.js';
+import { isImportable } from '../../src/store/api/export/plain-key.js';
 import { RawClient } from './frontends/redis/raw-client.js';
 import { aClient, aNode, urlOf } from './nodes.js';
 import { silentLog } from '../../src/node/runtime/log.js';

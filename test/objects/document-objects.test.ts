@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { finish } from '../../src/base/steps.js';
 import { objectAt, objectAtInSteps, writeFrom } from '../../src/objects/documents/document-objects.js';
-import type { MapHandle } from '../../src/store/handles/map.js';
+import type { MapHandle } from '../../src/store/data-types/handles/map.js';
 import { store } from '../store/a-store.js';
 
 it('the object of a document keeps the sign of zero', () => {

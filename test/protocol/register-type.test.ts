@@ -3,7 +3,7 @@ import { Reader, Writer } from '../../src/base/bytes.js';
 import { typeOfName, typeOfTag } from '../../src/crdt/registry.js';
 import { flag } from '../../src/crdt/scalars/flag.js';
 import { Engine } from '../../src/store/engine.js';
-import { Flag } from '../../src/store/handles/flag.js';
+import { Flag } from '../../src/store/data-types/handles/flag.js';
 import { isRead, isShare, isWrite } from '../../src/protocol/methods.js';
 import { perform } from '../../src/protocol/operand-reader.js';
 import { decodeOperands } from '../../src/protocol/operand-reader.js';

@@ -20,6 +20,8 @@ const ENTRY = /^(?:(?:node|client|react|testing)\/index|protocol\/type-kit)\.js$
 /** The tests of the flags of V8 look inside the server. */
 const OF_ENGINE = /turbofan|young-generation/;
 const USERS_TESTS = /^test\/(?:client|node|cli|examples|react|deprecated)\//;
+/** The internal modules that helpers of the public tests import, and that have moved since. */
+const MOVED_IMPORTS = [{ file: 'test/node/nodes.ts', from: 'src/store/escrow/', to: 'src/store/writes/escrow/' }];
 
 function filesIn(folder, ending) {
   const names = readdirSync(join(previous, folder), { recursive: true, encoding: 'utf8' });
@@ -89,7 +91,7 @@ async function typeErrorsIn(project) {
 }
 
 const project = aProject('present', root);
-for (const { file, from, to } of INTENDED_EDITS)
+for (const { file, from, to } of [...MOVED_IMPORTS, ...INTENDED_EDITS])
   writeFileSync(join(project, file), readFileSync(join(project, file), 'utf8').replace(from, to));
 
 it('the examples and the manual compile as before', async () => {

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { CellGroup } from '../../src/store/cells/cell-group.js';
-import { Cells, NO_PARENT } from '../../src/store/cells/cells.js';
-import { Changes } from '../../src/store/changes/changes.js';
-import { EntryPool } from '../../src/store/changes/entry-pool.js';
-import { finishHash, HASHES, KeyIndex } from '../../src/store/indexes/key-index.js';
+import { CellGroup } from '../../src/store/replica/cells/cell-group.js';
+import { Cells, NO_PARENT } from '../../src/store/replica/cells/cells.js';
+import { Changes } from '../../src/store/replica/changes/changes.js';
+import { EntryPool } from '../../src/store/replica/changes/entry-pool.js';
+import { finishHash, HASHES, KeyIndex } from '../../src/store/replica/indexes/key-index.js';
 
 const cellsOf = (group: CellGroup): Cells => new Cells(undefined, undefined, group);
 const add = (cells: Cells, key: string): number => cells.create(1, cells.encode(key, NO_PARENT), NO_PARENT, 0);

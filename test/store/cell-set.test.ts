@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { CellSet } from '../../src/store/indexes/cell-set.js';
+import { CellSet } from '../../src/store/replica/indexes/cell-set.js';
 import { Random } from '../../src/testing/random.js';
 
 /** Distributions of the numbers in a set. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Writer } from '../../src/base/bytes.js';
-import { Cells, CONTESTED, LIVE } from '../../src/store/cells/cells.js';
-import { childName } from '../../src/store/cells/child-name.js';
+import { Cells, CONTESTED, LIVE } from '../../src/store/replica/cells/cells.js';
+import { childName } from '../../src/store/replica/cells/child-name.js';
 import { itAtSize } from '../at-size.js';
 
 const COUNTER = 1;

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
-import { Changes } from '../../src/store/changes/changes.js';
+import { Changes } from '../../src/store/replica/changes/changes.js';
 
 function feed(): { changes: Changes; places: number[]; since: (order: number) => number[] } {
   const places: number[] = [];

@@ -3,9 +3,9 @@ import { expect, it } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
 import { finish } from '../../src/base/steps.js';
 import { Responder } from '../../src/sync/scrub/responder.js';
-import { DigestWalk } from '../../src/store/digests/digest-walk.js';
-import { cellDigest, cellDigestInSteps } from '../../src/store/digests/digest.js';
-import { DigestRun } from '../../src/store/digests/exact-digest.js';
+import { DigestWalk } from '../../src/store/replica/digests/digest-walk.js';
+import { cellDigest, cellDigestInSteps } from '../../src/store/replica/digests/digest.js';
+import { DigestRun } from '../../src/store/replica/digests/exact-digest.js';
 import { Engine } from '../../src/store/engine.js';
 import { itAtSize } from '../at-size.js';
 

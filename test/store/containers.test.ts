@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { extent } from '../../property-tests/runs.js';
-import { Containers } from '../../src/store/indexes/containers.js';
+import { Containers } from '../../src/store/replica/indexes/containers.js';
 import { MAX_VERSIONED_ELEMENTS } from '../../src/base/limits.js';
 import { versionOf } from '../../src/store/writes/key-version.js';
 import { Random } from '../../src/testing/random.js';

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { NO_CELL } from '../../src/store/cells/cells.js';
-import { Deadlines } from '../../src/store/expiry/deadlines.js';
+import { NO_CELL } from '../../src/store/replica/cells/cells.js';
+import { Deadlines } from '../../src/store/replica/deadlines/deadlines.js';
 
 const MONTH = 30 * 24 * 3_600_000;
 

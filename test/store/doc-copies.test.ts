@@ -1,6 +1,6 @@
 /** Tests that clients share the copies of documents, and that unused copies take no memory. */
 import { describe, expect, it } from 'vitest';
-import { DocCopies } from '../../src/store/yjs/doc-copies.js';
+import { DocCopies } from '../../src/store/data-types/yjs/doc-copies.js';
 import { aNode } from '../node/nodes.js';
 
 describe('the copies of documents for SDK clients', () => {

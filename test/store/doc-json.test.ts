@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import * as Y from 'yjs';
-import type { Doc } from '../../src/store/handles/doc.js';
+import type { Doc } from '../../src/store/data-types/handles/doc.js';
 import { code } from '../error-code.js';
 import { store } from './a-store.js';
 import { WRITTEN_BY } from './editor-updates.js';

@@ -4,7 +4,7 @@ import * as Y from 'yjs';
 import { MerganserError } from '../../src/base/error.js';
 import { finish, LATER, type Steps } from '../../src/base/steps.js';
 import { Engine } from '../../src/store/engine.js';
-import { Doc } from '../../src/store/handles/doc.js';
+import { Doc } from '../../src/store/data-types/handles/doc.js';
 import { itAtSize } from '../at-size.js';
 
 const TOO_LARGE = expect.objectContaining({ code: 'VALUE_TOO_LARGE' }) as Error;

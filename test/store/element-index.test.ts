@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { mix } from '../../src/base/hash.js';
-import { ElementIndex } from '../../src/store/indexes/element-index.js';
+import { ElementIndex } from '../../src/store/replica/indexes/element-index.js';
 
 function has(index: ElementIndex, hash: number, cell: number): boolean {
   for (let found = index.first(hash); found !== 0; found = index.next(hash)) if (found === cell) return true;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { extent } from '../../property-tests/runs.js';
-import { EvictionOrder } from '../../src/store/caches/eviction-order.js';
+import { EvictionOrder } from '../../src/store/replica/caches/eviction-order.js';
 import { Random } from '../../src/testing/random.js';
 
 /** Answers whether a key is in the cache, and puts it there. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { VersionVector } from '../../src/crdt/version-vector.js';
-import { DigestRun } from '../../src/store/digests/exact-digest.js';
+import { DigestRun } from '../../src/store/replica/digests/exact-digest.js';
 import { store } from './a-store.js';
 
 describe('a digest that is computed in slices', () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Counter } from '../../src/store/handles/counter.js';
+import type { Counter } from '../../src/store/data-types/handles/counter.js';
 import type { Engine } from '../../src/store/engine.js';
 import { pair } from '../sync/lab.js';
 import { code } from '../error-code.js';

@@ -4,7 +4,7 @@ import { replicate } from '../../property-tests/store/exchange.js';
 import { Entries } from '../../src/crdt/log/log-entries.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { Engine } from '../../src/store/engine.js';
-import type { Log } from '../../src/store/handles/log.js';
+import type { Log } from '../../src/store/data-types/handles/log.js';
 
 afterEach(() => void vi.restoreAllMocks());
 

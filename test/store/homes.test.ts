@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { ActorTable } from '../../src/base/actor.js';
 import { HOME } from '../../src/crdt/memory/slot-layout.js';
 import { Slots } from '../../src/crdt/memory/slots.js';
-import { Cells, homeOf } from '../../src/store/cells/cells.js';
+import { Cells, homeOf } from '../../src/store/replica/cells/cells.js';
 import { Engine } from '../../src/store/engine.js';
 
 function records(): { cells: Cells; slots: Slots; make: (name: string) => number } {

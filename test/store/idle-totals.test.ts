@@ -3,8 +3,8 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { MAX_TOTALS_OF_PREFIX } from '../../src/base/limits.js';
 import { finish } from '../../src/base/steps.js';
 import { Engine } from '../../src/store/engine.js';
-import { DocumentTerms } from '../../src/store/totals/document-terms.js';
-import { LINGER_MS } from '../../src/store/totals/polled-totals.js';
+import { DocumentTerms } from '../../src/store/features/totals/document-terms.js';
+import { LINGER_MS } from '../../src/store/features/totals/polled-totals.js';
 
 const CALLS = 1200;
 const REQUEST = { name: 'calls', options: { sum: 'talk' } };

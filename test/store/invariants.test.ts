@@ -6,7 +6,7 @@ import { verifyTail } from '../../src/crdt/merge/tails.js';
 import { counter } from '../../src/crdt/scalars/counter.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { openSpoolFile } from '../../src/node/memory/spools.js';
-import { Spool } from '../../src/store/frames/spool.js';
+import { Spool } from '../../src/store/replica/frames/spool.js';
 
 it.each([
   ['within one chunk', (spool) => spool.list(1, counter, 8, 3)],

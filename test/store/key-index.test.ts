@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { finishHash, hashBytes, KeyIndex } from '../../src/store/indexes/key-index.js';
+import { finishHash, hashBytes, KeyIndex } from '../../src/store/replica/indexes/key-index.js';
 
 function found(index: KeyIndex, hash: number, cell: number): boolean {
   const entries = index.table(hash);

@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Writer } from '../../src/base/bytes.js';
 import { finish } from '../../src/base/steps.js';
 import { utf8 } from '../../src/base/text.js';
-import { cellDigest, cellDigestInSteps } from '../../src/store/digests/digest.js';
+import { cellDigest, cellDigestInSteps } from '../../src/store/replica/digests/digest.js';
 import type { Engine } from '../../src/store/engine.js';
 import { encodeForRepair } from '../../src/sync/scrub/cell-repair.js';
 import { store } from './a-store.js';

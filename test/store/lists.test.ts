@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { List } from '../../src/store/handles/list.js';
+import type { List } from '../../src/store/data-types/handles/list.js';
 import { code } from '../error-code.js';
 import { pair } from '../sync/lab.js';
 import { store } from './a-store.js';

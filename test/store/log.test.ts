@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { EncodedValue } from '../../src/base/encoded-value.js';
 import { Engine } from '../../src/store/engine.js';
-import type { Log, LogEntry } from '../../src/store/handles/log.js';
+import type { Log, LogEntry } from '../../src/store/data-types/handles/log.js';
 import { Lab, pair } from '../sync/lab.js';
 
 const MINUTE_MS = 60_000;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { VersionVector } from '../../src/crdt/version-vector.js';
-import type { MapHandle } from '../../src/store/handles/map.js';
+import type { MapHandle } from '../../src/store/data-types/handles/map.js';
 import { Lab, type LabNode, pair } from '../sync/lab.js';
 import { code } from '../error-code.js';
 import { store } from './a-store.js';

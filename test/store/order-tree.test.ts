@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import type { OrderTree } from '../../src/store/indexes/order-tree.js';
-import { OrderTrees } from '../../src/store/indexes/order-trees.js';
+import type { OrderTree } from '../../src/store/replica/indexes/order-tree.js';
+import { OrderTrees } from '../../src/store/replica/indexes/order-trees.js';
 import { Random } from '../../src/testing/random.js';
 
 it('runs of insertions and removals keep a tree of three levels in order, in both directions', () => {

@@ -1,8 +1,8 @@
 import { deepStrictEqual } from 'node:assert';
 import { expect, it } from 'vitest';
-import { Cells } from '../../src/store/cells/cells.js';
+import { Cells } from '../../src/store/replica/cells/cells.js';
 import { Random } from '../../src/testing/random.js';
-import { OrderTrees } from '../../src/store/indexes/order-trees.js';
+import { OrderTrees } from '../../src/store/replica/indexes/order-trees.js';
 import { itAtSize } from '../at-size.js';
 
 interface Entry {

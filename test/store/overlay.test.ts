@@ -3,7 +3,7 @@ import { EncodedFrame } from '../../property-tests/store/exchange.js';
 import { finish, LATER } from '../../src/base/steps.js';
 import { SpilledBytes } from '../../src/crdt/memory/spilled-bytes.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
-import type { DecodedFrame } from '../../src/store/frames/decoded-frame.js';
+import type { DecodedFrame } from '../../src/store/replica/frames/decoded-frame.js';
 import type { Engine } from '../../src/store/engine.js';
 import { Random } from '../../src/testing/random.js';
 import { MemoryFile } from '../crdt/memory-file.js';

@@ -12,7 +12,7 @@ import { bounded, updateRow } from '../../src/crdt/bounded/bounded.js';
 import { type Row, withChange, withGift } from '../../src/crdt/bounded/escrow.js';
 import { allWidths } from '../../src/crdt/window/window.js';
 import { hashText } from '../../src/base/hash.js';
-import { Access } from '../../src/store/access.js';
+import { Access } from '../../src/store/writes/access.js';
 
 let now = 1_700_000_000_000;
 const start = (node: string): Engine => new Engine({ node, incarnation: 1, clock: () => now });

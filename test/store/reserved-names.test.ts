@@ -5,7 +5,7 @@ import { partitionOfKey } from '../../src/base/hash-slot.js';
 import { CLUSTER_STORE, divideCells } from '../../src/node/partitions/split/destinations.js';
 import { exportKeys } from '../../src/node/storage/export.js';
 import { exportSupplement } from '../../src/node/storage/export-supplement.js';
-import { RESERVED, RESERVED_NAMES } from '../../src/store/reserved-names.js';
+import { RESERVED, RESERVED_NAMES } from '../../src/store/replica/reserved-names.js';
 import { aNode } from '../node/nodes.js';
 import { store } from './a-store.js';
 

@@ -8,7 +8,7 @@ import {
   GIVING_DELAY_MS,
   givingDelay,
   totalToRequest,
-} from '../../src/store/escrow/rights-policy.js';
+} from '../../src/store/writes/escrow/rights-policy.js';
 
 /** A region with 100 rights, without use, published amounts or requests. */
 const RESTING: AccountView = {

@@ -1,8 +1,8 @@
 import { describe, expect, it, vi } from 'vitest';
-import { NO_CLUSTER } from '../../src/store/cluster-view.js';
+import { NO_CLUSTER } from '../../src/store/replica/cluster-view.js';
 import { Engine } from '../../src/store/engine.js';
-import { writeDots } from '../../src/store/tokens/dot-codec.js';
-import { readToken, SEED } from '../../src/store/tokens/session-token.js';
+import { writeDots } from '../../src/store/replica/tokens/dot-codec.js';
+import { readToken, SEED } from '../../src/store/replica/tokens/session-token.js';
 import { Random } from '../../src/testing/random.js';
 import { pair } from '../sync/lab.js';
 

@@ -6,8 +6,8 @@ import { blankOperation } from '../../src/protocol/operands.js';
 import { writeSnapshotRead } from '../../src/protocol/snapshot-read-writer.js';
 import { ValueEncoder } from '../../src/protocol/value-encoder.js';
 import type { Engine } from '../../src/store/engine.js';
-import { readPlainKey } from '../../src/store/export/plain-key.js';
-import { Register } from '../../src/store/handles/register.js';
+import { readPlainKey } from '../../src/store/api/export/plain-key.js';
+import { Register } from '../../src/store/data-types/handles/register.js';
 import { code } from '../error-code.js';
 import { store } from './a-store.js';
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { finish } from '../../src/base/steps.js';
 import { Engine } from '../../src/store/engine.js';
-import type { Snapshot } from '../../src/store/snapshots/snapshot.js';
+import type { Snapshot } from '../../src/store/features/snapshots/snapshot.js';
 import { pair } from '../sync/lab.js';
 import { store } from './a-store.js';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { VersionVector } from '../../src/crdt/version-vector.js';
-import type { Sorted } from '../../src/store/handles/sorted.js';
+import type { Sorted } from '../../src/store/data-types/handles/sorted.js';
 import { pair } from '../sync/lab.js';
 import { code } from '../error-code.js';
 import { store } from './a-store.js';

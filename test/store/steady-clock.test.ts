@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { SteadyClock } from '../../src/store/expiry/steady-clock.js';
+import { SteadyClock } from '../../src/store/replica/deadlines/steady-clock.js';
 
 const HOUR_MS = 3_600_000;
 

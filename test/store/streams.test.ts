@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
 import { Engine } from '../../src/store/engine.js';
-import type { Stream } from '../../src/store/handles/stream.js';
+import type { Stream } from '../../src/store/data-types/handles/stream.js';
 import { code } from '../error-code.js';
 import { pair } from '../sync/lab.js';
 import { store } from './a-store.js';

@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { finish } from '../../src/base/steps.js';
 import { totalsMerger } from '../../src/protocol/partitions/merge-totals.js';
 import { Engine } from '../../src/store/engine.js';
-import { DocumentTerms } from '../../src/store/totals/document-terms.js';
+import { DocumentTerms } from '../../src/store/features/totals/document-terms.js';
 
 const NOW = Date.parse('2026-12-15T12:00Z');
 const TODAY = { time: 'at', today: 'UTC' };

@@ -2,7 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { finish } from '../../src/base/steps.js';
 import { MAX_TOTALS_OF_PREFIX } from '../../src/base/limits.js';
 import { Engine } from '../../src/store/engine.js';
-import { DocumentTerms } from '../../src/store/totals/document-terms.js';
+import { DocumentTerms } from '../../src/store/features/totals/document-terms.js';
 import { itAtSize } from '../at-size.js';
 
 function aStore() {

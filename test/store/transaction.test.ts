@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Store } from '../../src/store/store.js';
+import type { Store } from '../../src/store/api/store.js';
 import { pair } from '../sync/lab.js';
 import { store } from './a-store.js';
 

@@ -1,10 +1,10 @@
 import { describe, expect, it, vi } from 'vitest';
 import { EncodedFrame } from '../../property-tests/store/exchange.js';
 import { finish, listAll } from '../../src/base/steps.js';
-import type { PlainKey } from '../../src/store/export/key-format.js';
-import { readPlainKey } from '../../src/store/export/plain-key.js';
-import { dropImpossible } from '../../src/store/digests/repair.js';
-import type { Day } from '../../src/store/handles/window.js';
+import type { PlainKey } from '../../src/store/data-types/formats/key-format.js';
+import { readPlainKey } from '../../src/store/api/export/plain-key.js';
+import { dropImpossible } from '../../src/store/replica/digests/repair.js';
+import type { Day } from '../../src/store/data-types/handles/window.js';
 import { Engine } from '../../src/store/engine.js';
 import type { ReplicatorOptions } from '../../src/sync/options.js';
 import { code } from '../error-code.js';

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Writer } from '../../src/base/bytes.js';
 import { EncodedValue } from '../../src/base/encoded-value.js';
-import { WrittenFields } from '../../src/store/elements/written-fields.js';
+import { WrittenFields } from '../../src/store/writes/elements/written-fields.js';
 
 function encoded(names: readonly string[]): EncodedValue {
   const w = new Writer();

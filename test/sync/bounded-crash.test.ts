@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
-import type { Bounded } from '../../src/store/handles/bounded.js';
+import type { Bounded } from '../../src/store/data-types/handles/bounded.js';
 import { JournalReader } from '../../src/sync/journal/journal-reader.js';
 import { JournalWriter } from '../../src/sync/journal/journal-writer.js';
 import { FRAME } from '../../src/sync/wire/message.js';

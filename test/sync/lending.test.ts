@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { extent } from '../../property-tests/runs.js';
 import * as type from '../../src/crdt/bounded/bounded.js';
-import type { Bounded } from '../../src/store/handles/bounded.js';
-import { QUIET_AFTER_MS } from '../../src/store/escrow/rights-policy.js';
+import type { Bounded } from '../../src/store/data-types/handles/bounded.js';
+import { QUIET_AFTER_MS } from '../../src/store/writes/escrow/rights-policy.js';
 import { Lab, type LabNode } from './lab.js';
 
 const ACCOUNT = { min: 0 };

@@ -1,5 +1,5 @@
 /** Spools without a disk, for which a test decides what has room. */
-import type { SpoolFile, SpoolPort } from '../../src/store/frames/spool.js';
+import type { SpoolFile, SpoolPort } from '../../src/store/replica/frames/spool.js';
 
 export class MemorySpools implements SpoolPort {
   isDue = (): boolean => true;

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
 import type { Engine } from '../../src/store/engine.js';
-import type { StagingArea } from '../../src/store/frames/staging-area.js';
+import type { StagingArea } from '../../src/store/replica/frames/staging-area.js';
 import { COMMIT } from '../../src/sync/wire/message.js';
 import { Lab, type LabNode } from './lab.js';
 

@@ -1,5 +1,5 @@
 /** A trunk of circuits that several nodes share, and operations on bounded counters. */
-import type { Bounded } from '../../src/store/handles/bounded.js';
+import type { Bounded } from '../../src/store/data-types/handles/bounded.js';
 import { code } from '../error-code.js';
 import { Lab, type LabNode } from './lab.js';
 

@@ -15,7 +15,7 @@ import type * as assertions from '../../../src/base/assert.js';
 import type * as sdk from '../../../src/client/index.js';
 import type * as rights from '../../../src/node/cluster/frozen-rights.js';
 import type * as nodes from '../../../src/node/create-node.js';
-import type * as rows from '../../../src/store/rows/row-policy.js';
+import type * as rows from '../../../src/store/replica/rows/row-policy.js';
 import { type Environment, globalsOf, substitutesOf } from './substitutes.js';
 
 const SOURCES = fileURLToPath(new URL('../../../src/', import.meta.url));
@@ -24,14 +24,14 @@ const STATE = /^(export )?(let |const [a-z]|const .* = (new (Map|Set)\b.*\(\)|\[
 /** Their variables are scratch buffers, which no step leaves in use. */
 const PURE_LAYERS = /^(base\/(?!long-work)|crdt|store|sync|protocol)/;
 /** The last one fills the others while it loads. A bug can edit a type, so with bugs each process has its own. */
-const REGISTRIES = ['crdt/registry.ts', 'store/data-type.ts', 'store/handle-source.ts'];
+const REGISTRIES = ['crdt/registry.ts', 'store/data-types/data-type.ts', 'store/data-types/handle-source.ts'];
 
 interface Entries {
   'base/assert.js': typeof assertions;
   'client/index.js': typeof sdk;
   'node/cluster/frozen-rights.js': typeof rights;
   'node/create-node.js': typeof nodes;
-  'store/rows/row-policy.js': typeof rows;
+  'store/replica/rows/row-policy.js': typeof rows;
 }
 
 /** Replaces a text in a file of src/, to reintroduce a bug. */
@@ -84,7 +84,7 @@ export class Program {
 
   /** Imports a module into the running process. */
   import<Path extends keyof Entries>(path: Path): Entries[Path] {
-    if (path === 'node/create-node.js') this.#require('store/handle-source.js');
+    if (path === 'node/create-node.js') this.#require('store/data-types/handle-source.js');
     return this.#require(path) as Entries[Path];
   }
 

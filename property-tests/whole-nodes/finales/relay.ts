@@ -1,5 +1,5 @@
 /** A new node receives long keys in whole chunks, and passes their last changes on to a node that has missed these. */
-import type { Store } from '../../../src/store/store.js';
+import type { Store } from '../../../src/store/api/store.js';
 import { DEFAULTS } from '../../../src/sync/options.js';
 import { converge } from '../settling.js';
 import { describeDifference, readEverywhere, writeManyKeys } from '../workloads/workload.js';

@@ -6,7 +6,7 @@
  */
 import { DEFAULT_ID_RETENTION_MS } from '../../../src/base/limits.js';
 import type { Database } from '../../../src/client/index.js';
-import type { Store } from '../../../src/store/store.js';
+import type { Store } from '../../../src/store/api/store.js';
 import { excuse } from '../excuses.js';
 import { Client, outcomeOf } from '../clients.js';
 import { hasCode, type World } from '../world.js';

@@ -6,8 +6,8 @@
  * balances are so large that every published limit covers all debits. A small, shared one is sold out through the SDK.
  */
 import { partitionOfKey } from '../../../src/base/hash-slot.js';
-import type { Counter } from '../../../src/store/handles/counter.js';
-import type { Store } from '../../../src/store/store.js';
+import type { Counter } from '../../../src/store/data-types/handles/counter.js';
+import type { Store } from '../../../src/store/api/store.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { Client, outcomeOf } from '../clients.js';
 import { excuse } from '../excuses.js';

@@ -6,7 +6,7 @@
  */
 import type { MerganserNode } from '../../../src/node/assembly/node.js';
 import type { Engine } from '../../../src/store/engine.js';
-import type { Store } from '../../../src/store/store.js';
+import type { Store } from '../../../src/store/api/store.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { excuse } from '../excuses.js';
 import type { Outcome } from '../clients.js';

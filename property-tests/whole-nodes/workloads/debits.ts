@@ -1,5 +1,5 @@
 /** A debit that the balance covers, and that is retried while all members are linked, succeeds. */
-import type { BoundedOptions } from '../../../src/store/handles/bounded.js';
+import type { BoundedOptions } from '../../../src/store/data-types/handles/bounded.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { Client, outcomeOf } from '../clients.js';
 import type { World } from '../world.js';

@@ -3,7 +3,7 @@
  * rest. Afterwards it deletes only that rest, so the live data fits, though not twice.
  */
 import type { Database } from '../../../src/client/index.js';
-import type { Store } from '../../../src/store/store.js';
+import type { Store } from '../../../src/store/api/store.js';
 import { Client, outcomeOf } from '../clients.js';
 import { converge, settle } from '../settling.js';
 import type { World } from '../world.js';

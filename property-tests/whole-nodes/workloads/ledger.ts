@@ -4,7 +4,7 @@
  * The set thus shows which writes a copy has, and they determine all other data.
  */
 import { partitionOfKey } from '../../../src/base/hash-slot.js';
-import type { Store } from '../../../src/store/store.js';
+import type { Store } from '../../../src/store/api/store.js';
 import type { Random } from '../../../src/testing/random.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import type { Owner } from '../environment/event-loop.js';

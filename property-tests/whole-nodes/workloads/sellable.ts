@@ -1,5 +1,5 @@
 /** A balance that is paid in, spent and given credit is never overdrawn, and only what crashes explain is frozen. */
-import type { Store } from '../../../src/store/store.js';
+import type { Store } from '../../../src/store/api/store.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { excuse } from '../excuses.js';
 import { Client, outcomeOf } from '../clients.js';

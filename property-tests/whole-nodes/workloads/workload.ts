@@ -1,7 +1,7 @@
 /** What all workloads share. */
 import { isDeepStrictEqual } from 'node:util';
 import { partitionOfKey } from '../../../src/base/hash-slot.js';
-import type { Store } from '../../../src/store/store.js';
+import type { Store } from '../../../src/store/api/store.js';
 import { DEFAULTS } from '../../../src/sync/options.js';
 import { holdingsOf, type World } from '../world.js';
 

@@ -2,7 +2,7 @@
 import { hash } from 'node:crypto';
 import { hashSlotOfBytes } from '../../base/hash-slot.js';
 import { linesIn } from '../../node/storage/lines.js';
-import type { PlainKey } from '../../store/export/key-format.js';
+import type { PlainKey } from '../../store/data-types/formats/key-format.js';
 import { nameOfKey, SESSION_TYPES } from './copy-target.js';
 
 type Export = () => Promise<AsyncIterable<Uint8Array>>;

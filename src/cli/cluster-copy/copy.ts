@@ -12,10 +12,10 @@ import { ProgressLine } from '../progress-line.js';
 import { DEFAULT_ADDRESS, readStatus, request, requestWhole } from '../request.js';
 import { compareExports } from './comparison.js';
 import { CopyTarget, nameOfKey } from './copy-target.js';
-import type { StoredPolicy } from '../../store/collections/policy.js';
+import type { StoredPolicy } from '../../store/features/collections/policy.js';
 import { compareMembers, copyLeases, mayHaveLeases } from './leased-members.js';
 import type { LeasedMember, SupplementLine } from '../../node/storage/export-supplement.js';
-import type { LeaseStatus } from '../../store/shares/lease-ports.js';
+import type { LeaseStatus } from '../../store/replica/lease-ports.js';
 
 export interface SourceCluster {
   readonly address: string;

@@ -2,10 +2,10 @@
 import { isDeepStrictEqual } from 'node:util';
 import { MerganserError } from '../../base/error.js';
 import type { LeasedMember } from '../../node/storage/export-supplement.js';
-import type { LeaseStatus } from '../../store/shares/lease-ports.js';
+import type { LeaseStatus } from '../../store/replica/lease-ports.js';
 import { inParallel } from '../../system/in-parallel.js';
 import { readBackup } from '../../node/storage/backup-reader.js';
-import { LEASE_PREFIX } from '../../store/shares/leases.js';
+import { LEASE_PREFIX } from '../../store/data-types/shares/leases.js';
 import { requestWhole, UNREACHABLE } from '../request.js';
 import { encodeName } from '../data/data-request.js';
 

@@ -2,13 +2,13 @@
 import { MerganserError } from '../../base/error.js';
 import { printable } from '../../base/printable.js';
 import { csvLine } from '../../client/records/csv.js';
-import type { TotalsResult } from '../../store/totals/tally.js';
-import type { TextForms } from '../../store/totals/totals-request.js';
+import type { TotalsResult } from '../../store/features/totals/tally.js';
+import type { TextForms } from '../../store/features/totals/totals-request.js';
 import { table } from '../table.js';
 import { encodeName } from './data-request.js';
 import { addConditions, type DataFlags, follow, parameterIn, print, send } from './data.js';
 import { escapeControls } from './value-text.js';
-import { TEXT_FORMS } from '../../store/totals/fields/reading.js';
+import { TEXT_FORMS } from '../../store/features/totals/fields/reading.js';
 
 const COLLECTION_FLAGS = ['sum', 'time', 'timeZone', 'decimal', 'dates', 'durations', 'onlyCurrency'] as const;
 const OTHER_FLAGS = ['top', 'span', 'today', 'ago', 'step'] as const;

@@ -5,7 +5,7 @@
 import { MAX_CELLS, MAX_MEMBERS, MAX_PARTITIONED_NODES, MAX_PARTITIONS } from '../../base/limits.js';
 import { MAX_ROW_BYTES, MAX_ROW_FIELDS } from '../../crdt/row/row.js';
 import { VOLUME_FACTOR } from '../../node/storage/volume.js';
-import { MIN_ROW_FIELDS } from '../../store/rows/row-policy.js';
+import { MIN_ROW_FIELDS } from '../../store/replica/rows/row-policy.js';
 
 export interface Workload {
   readonly keys: number;
@@ -50,7 +50,7 @@ export interface Plan {
 /** A node reports a problem at 65 % of its memory, and refuses writes at 75 %. */
 const USABLE_SHARE = 0.6;
 const PROCESS_BYTES = 100e6;
-/** The measured cost of a copy, and a reserve for the unused part of its last segment (store/cells/cell-group.ts). */
+/** The measured cost of a copy, and a reserve for the unused part of its last segment (store/replica/cells/cell-group.ts). */
 const COPY_BYTES = 0.3e6 + 1e6;
 /**
  * The writes that a node with partitions and a disk executes per second of CPU time (bench/cliffs.ts). That of a document

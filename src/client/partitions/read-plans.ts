@@ -17,7 +17,7 @@ import { COLLECTION_READS, STORE_READS } from '../../protocol/snapshot-read.js';
 import type { ChangesOperand } from '../../protocol/changes.js';
 import { mergeChangePages, splitCursor } from '../../protocol/partitions/compound-cursor.js';
 import { totalsMerger } from '../../protocol/partitions/merge-totals.js';
-import type { TotalsRequest } from '../../store/totals/totals-request.js';
+import type { TotalsRequest } from '../../store/features/totals/totals-request.js';
 
 export interface ReadPlan {
   readonly partitions: readonly number[];

@@ -1,5 +1,5 @@
 /** Reads documents from the lines of an export. */
-import type { PlainKey } from '../../store/export/key-format.js';
+import type { PlainKey } from '../../store/data-types/formats/key-format.js';
 
 /** Joins the lines of each map, and drops the types of its fields. The values keep their JSON form. */
 export async function* exportedDocuments(

@@ -1,5 +1,5 @@
 /** Repeats what a sheet has merged down over several records. */
-import { readAmount } from '../../store/totals/fields/text-amounts.js';
+import { readAmount } from '../../store/features/totals/fields/text-amounts.js';
 import type { MergedCell, RecordOptions } from './record-format.js';
 import type { Header } from './table-header.js';
 

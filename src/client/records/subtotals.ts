@@ -2,9 +2,9 @@
  * Recognises rows of sums among the records of a table, by their label and their arithmetic together.
  * Cost: one sum for each column, and a copy of these for each of the latest subtotals.
  */
-import { rounded } from '../../store/totals/figures/amounts.js';
-import { readAmount } from '../../store/totals/fields/text-amounts.js';
-import type { TextForms } from '../../store/totals/totals-request.js';
+import { rounded } from '../../store/features/totals/figures/amounts.js';
+import { readAmount } from '../../store/features/totals/fields/text-amounts.js';
+import type { TextForms } from '../../store/features/totals/totals-request.js';
 
 const WORD = String.raw`(?:(?:grand |sub[- ]?|sous-)?total(?:s|e|es|\sgeneral|\sgénéral)?|sum|(?:zwischen|gesamt)?(?:summe|ergebnis)|gesamt)`;
 /** As in `Sales Total`, `Total` and `Total for Sales`. */

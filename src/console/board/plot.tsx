@@ -1,7 +1,7 @@
 /** Figures over time as bars with axes. The style sheet sets its size, colour and the size of its letters. */
 import { type ReactNode, useEffect, useEffectEvent, useRef } from 'react';
 import uPlot from 'uplot';
-import type { Series } from '../../store/handles/window.js';
+import type { Series } from '../../store/data-types/handles/window.js';
 
 const AXIS = '#7b8a86';
 /** Stands out against the bars in both themes. The legend in board.css has it too. */

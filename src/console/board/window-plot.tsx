@@ -1,6 +1,6 @@
 /** A window as a live plot, with its sum in a named period. */
 import { type ReactNode, useState } from 'react';
-import type { Series } from '../../store/handles/window.js';
+import type { Series } from '../../store/data-types/handles/window.js';
 import { count } from '../format.js';
 import { Problem } from '../ui/widgets.js';
 import type { Item } from './board-layout.js';

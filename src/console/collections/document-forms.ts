@@ -1,7 +1,7 @@
 /** The forms that change a collection. */
 import type { Collection } from '../../client/collection.js';
 import type { Database } from '../../client/index.js';
-import type { AnyDocument, Entry } from '../../store/collections/collection.js';
+import type { AnyDocument, Entry } from '../../store/features/collections/collection.js';
 import type { Form, Input } from '../ui/form.js';
 
 /** The fields of the documents shown, each with one of its values. */

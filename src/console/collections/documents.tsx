@@ -3,7 +3,7 @@ import { type ReactNode, useState } from 'react';
 import { rewordRemedy } from '../../base/index-remedy.js';
 import type { Collection } from '../../client/collection.js';
 import { MerganserError } from '../../client/index.js';
-import type { AnyDocument, Entry } from '../../store/collections/collection.js';
+import type { AnyDocument, Entry } from '../../store/features/collections/collection.js';
 import { PAGE_ROWS } from '../data/contents.js';
 import { momentIn } from '../board/stored/field-roles.js';
 import { brief, dateAndTime } from '../format.js';

@@ -2,10 +2,10 @@
 import type { Collection } from '../../client/collection.js';
 import { csvLine } from '../../client/records/csv.js';
 import { exportedDocuments } from '../../client/records/exported-documents.js';
-import type { AnyDocument, Entry } from '../../store/collections/collection.js';
-import { valueIn } from '../../store/collections/field.js';
-import { checkQuery, isMatch } from '../../store/collections/query.js';
-import { compareSortKeys, sortKeyOf } from '../../store/collections/sort-order.js';
+import type { AnyDocument, Entry } from '../../store/features/collections/collection.js';
+import { valueIn } from '../../store/features/collections/field.js';
+import { checkQuery, isMatch } from '../../store/features/collections/query.js';
+import { compareSortKeys, sortKeyOf } from '../../store/features/collections/sort-order.js';
 import { documentPrefix } from '../../base/collection-name.js';
 import { fromJson, toJson } from '../../base/json/json-value.js';
 import { compareUtf8 } from '../../base/text-order.js';

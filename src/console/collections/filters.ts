@@ -1,6 +1,6 @@
 /** The filters and the order of a table, as parameters of its address: `age:gte=30&order=city,-age`. */
 import { operandIn } from '../../protocol/condition-text.js';
-import type { Comparison, Scalar } from '../../store/collections/query.js';
+import type { Comparison, Scalar } from '../../store/features/collections/query.js';
 import type { Params } from '../ui/route.js';
 
 export const COMPARISONS: Readonly<Record<string, string>> = {

@@ -3,7 +3,7 @@ import type { Collection } from '../../client/collection.js';
 import { ColumnSummary } from '../../client/records/column-summary.js';
 import { readRecords } from '../../client/records/read-records.js';
 import type { FileRecord, RecordOptions } from '../../client/records/record-format.js';
-import type { AnyDocument } from '../../store/collections/collection.js';
+import type { AnyDocument } from '../../store/features/collections/collection.js';
 import { fromJson } from '../../base/json/json-value.js';
 import { count, reasonOf } from '../format.js';
 import { noteColumnOrder } from './column-order.js';

@@ -4,7 +4,7 @@
  */
 import { memo, type ReactNode, useState } from 'react';
 import type { Totals } from '../../client/index.js';
-import type { Series } from '../../store/handles/window.js';
+import type { Series } from '../../store/data-types/handles/window.js';
 import { barsOf, Plot } from '../board/plot.js';
 import { useSubscription } from '../board/subscription.js';
 import { Freshness, Ranking, Tile } from '../board/tiles.js';

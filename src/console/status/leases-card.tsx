@@ -1,6 +1,6 @@
 /** The valid leases of presences. The card is hidden while there are none, or if the user may not read all keys. */
 import { type ReactNode, useEffect, useState } from 'react';
-import type { LeaseStatus } from '../../store/shares/lease-ports.js';
+import type { LeaseStatus } from '../../store/replica/lease-ports.js';
 import { useClient } from '../ui/hooks.js';
 import { count, duration } from '../format.js';
 import { Card, StackingTable } from '../ui/cards.js';

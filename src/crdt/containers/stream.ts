@@ -4,7 +4,7 @@
  * changed cells. The container and its children have this one type (nesting.ts).
  *
  * The name of an entry's cell contains its identifier, so the order of the names is the order of the entries
- * (stream-id.ts, store/handles/stream-cells.ts). Entries that two regions add at the same time have different
+ * (stream-id.ts, store/data-types/handles/stream-cells.ts). Entries that two regions add at the same time have different
  * identifiers, so both survive. A removal affects only the writes that its replica has seen.
  *
  * Cost: one register and one identifier per entry.

@@ -85,7 +85,7 @@ function mergePair(older: Uint8Array, newer: Uint8Array): Uint8Array | undefined
 /**
  * Whether the updates may contain the same operation with different texts. This happens when an edit splits a surrogate
  * pair, because Yjs then replaces the halves with U+FFFD. Replicas converge only if U+FFFD always wins
- * (store/yjs/doc-surrogates.ts), but `Y.mergeUpdates` may keep either text.
+ * (store/data-types/yjs/doc-surrogates.ts), but `Y.mergeUpdates` may keep either text.
  */
 function mayDisagree(a: Uint8Array, b: Uint8Array): boolean {
   if (!hasReplacement(a) && !hasReplacement(b)) return false;

@@ -1,5 +1,5 @@
 /**
- * When a replica evicts a value from a cache (store/caches/caches.ts), it leaves a *mark* in the value's slot. The write
+ * When a replica evicts a value from a cache (store/replica/caches/caches.ts), it leaves a *mark* in the value's slot. The write
  * itself remains, with its dot and time, so eviction does not change which write wins a merge.
  *
  * A mark is the timestamp of the write, scaled to a fraction between 0 and 1/2. References to values are whole numbers,

@@ -3,7 +3,7 @@
  * (slots.ts). A slot has 20 bytes: its value (a Float64), and the three Int32 *words* DOT, ACTOR and NEXT.
  * Memory is allocated in *segments*, each of which is viewed both as words and as Float64.
  *
- * A *home slot* lies in the record of its cell (store/cells/cells.ts). A record has 16 words, and fills one cache line:
+ * A *home slot* lies in the record of its cell (store/replica/cells/cells.ts). A record has 16 words, and fills one cache line:
  *
  *   word   0, 1          2      3     4       5      6, 7    8 to 15
  *          cell fields   HEAD   DOT   ACTOR   NEXT   value   the name of the cell
@@ -35,7 +35,7 @@ export const HOME: number = 2 ** 30;
 /** The NEXT of a home slot that is not in use. */
 export const VACANT = -1;
 
-/** The segments with the records of all cells, as two views of the same bytes (store/paging/page-table.ts). */
+/** The segments with the records of all cells, as two views of the same bytes (store/replica/paging/page-table.ts). */
 export interface CellRecords {
   readonly words: Int32Array[];
   readonly values: Float64Array[];

@@ -129,7 +129,7 @@ export class Slots {
   home: number = NO_SLOT;
   /**
    * Set by `Crdt.merge` if the other state had a dot that is new here. The store clears it before each merge, and reads
-   * it afterwards to decide whether the cell must be forwarded (store/frames/frame-merger.ts).
+   * it afterwards to decide whether the cell must be forwarded (store/replica/frames/frame-merger.ts).
    */
   hasNewDots = false;
   /** Set by the store during a merge after which it adopts the other side's ghost floor (resettable-sums.ts). */

@@ -17,7 +17,7 @@
  * has dropped.
  *
  * Their slots stay, because a third replica may still lack the reset, and only the dots in the slots cause the cell to
- * be sent to it. `dropRemoved` frees them, if the ghost floor takes over that task (store/cells/ghosts.ts).
+ * be sent to it. `dropRemoved` frees them, if the ghost floor takes over that task (store/replica/cells/ghosts.ts).
  */
 import { hasDotsBeyond } from './chain.js';
 import { baseKindOf, isActorKind, NO_SLOT, type Slots } from '../memory/slots.js';

@@ -1,7 +1,7 @@
 /**
  * A *row* is a compact form of a small map whose fields are plain registers. The map's own cell then has this state,
  * and the fields have no cells. It adds no merge rule: each field keeps the dot and time of each actor's last change,
- * and merges as its register would. For anything else, the row is *unfolded* into registers (store/rows/).
+ * and merges as its register would. For anything else, the row is *unfolded* into registers (store/replica/rows/).
  *
  *   fields.ts         the rules for one field
  *   stored-row.ts     the form in memory; row-body.ts has the part that it shares with messages

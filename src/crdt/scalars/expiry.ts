@@ -7,12 +7,12 @@
  *
  * Example: `us` sets the expiry of a key to 12:00, while `eu` sets it to 13:00. The key ends at 13:00.
  *
- * An import of a large key takes several steps (store/export/key-import.ts). Until it ends, the same cell has the
+ * An import of a large key takes several steps (store/api/export/key-import.ts). Until it ends, the same cell has the
  * special time INCOMPLETE, and the key does not expire. INCOMPLETE is later than every real time, and earlier than
  * "never".
  *
  * A deletion can *keep* the time for concurrent writes, and *restore* it once one has survived
- * (store/expiry/kept-expiries.ts). A kept time ends no key, and loses to any other. A restored one counts like a time that
+ * (store/data-types/expiry/kept-expiries.ts). A kept time ends no key, and loses to any other. A restored one counts like a time that
  * a user has set. Both are stored as negative numbers: twice the time, and 1 more if it is restored.
  *
  * The state is a linked list in `slots` that begins at `head`. Each *actor* (writer) has one slot, with its time or

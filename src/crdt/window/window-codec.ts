@@ -93,7 +93,7 @@ function writeState(
   const listed = state && since && changedActors(slots, head, state, since);
   writeMods(slots, head, w, top, listed);
   // Leave out actors without a slot, because `read` rejects their sums. An actor can lose its slot when damaged memory
-  // is repaired (store/digests/repair.ts).
+  // is repaired (store/replica/digests/repair.ts).
   const isSent = (actor: number): boolean => slots.find(head, actor) !== NO_SLOT;
   const contributions = state && listed ? entriesFor(state.contributions, listed) : state?.contributions;
   let count = 0;

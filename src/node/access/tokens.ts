@@ -19,9 +19,9 @@
 import { randomBytes } from 'node:crypto';
 import { MerganserError } from '../../base/error.js';
 import { MAX_NAME_BYTES } from '../../base/limits.js';
-import { INTERNAL, LIVE } from '../../store/cells/cells.js';
+import { INTERNAL, LIVE } from '../../store/replica/cells/cells.js';
 import type { Engine } from '../../store/engine.js';
-import { RESERVED } from '../../store/reserved-names.js';
+import { RESERVED } from '../../store/replica/reserved-names.js';
 import { checkName } from '../runtime/config.js';
 import { checkRules, Permissions } from './permissions.js';
 import { type ClusterSecret, constantTimeEqual } from './secret.js';

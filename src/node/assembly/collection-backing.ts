@@ -2,7 +2,7 @@
  * Lets a program that embeds a node save and load the documents of a collection in its backing store, such as an S3
  * bucket. objects/documents/backed-collections.ts does the work.
  */
-import type { AnyDocument } from '../../store/collections/collection.js';
+import type { AnyDocument } from '../../store/features/collections/collection.js';
 
 /** All methods fail with BAD_CONFIG if the collection has no backing store, and with BACKING_STORE_FAILED. */
 export interface CollectionBacking<T = AnyDocument> {

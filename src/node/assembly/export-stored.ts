@@ -6,8 +6,8 @@ import { writeFrom } from '../../objects/documents/document-objects.js';
 import { inParallel } from '../../system/in-parallel.js';
 import type { SavedRecord } from '../../objects/records/records.js';
 import { Engine } from '../../store/engine.js';
-import { Register } from '../../store/handles/register.js';
-import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
+import { Register } from '../../store/data-types/handles/register.js';
+import type { SnapshotView } from '../../store/features/snapshots/snapshot-view.js';
 import { exportKeys } from '../storage/export.js';
 
 /** Errors: those of `exportKeys` and of `fresh`. */

@@ -2,11 +2,11 @@
  * The interfaces through which the parts of a node take part in partitioning (partitions.ts). A node without
  * partitions uses none.
  */
-import type { LeaseSource } from '../../store/shares/lease-ports.js';
+import type { LeaseSource } from '../../store/replica/lease-ports.js';
 import type { Objects } from '../../objects/objects.js';
-import type { CellGroup } from '../../store/cells/cell-group.js';
-import type { ExactDigest } from '../../store/digests/exact-digest.js';
-import type { Store } from '../../store/store.js';
+import type { CellGroup } from '../../store/replica/cells/cell-group.js';
+import type { ExactDigest } from '../../store/replica/digests/exact-digest.js';
+import type { Store } from '../../store/api/store.js';
 import type { Member } from '../../sync/membership/member.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import type { DriverGroup } from '../cluster/driver-group.js';

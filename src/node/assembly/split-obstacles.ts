@@ -1,7 +1,7 @@
 /** What a split cannot carry. `upgrade-check` asks the running node, and the split itself checks again. */
 import { freeBytesAt } from '../storage/volume.js';
 import { hasHashTag } from '../../base/hash-slot.js';
-import { POLICY_PREFIX } from '../../store/collections/policy.js';
+import { POLICY_PREFIX } from '../../store/features/collections/policy.js';
 import type { Engine } from '../../store/engine.js';
 import { idBudget, sumOver } from '../memory/budgets.js';
 import type { NodeParts } from './node-parts.js';

@@ -1,4 +1,4 @@
-/** Records the notice of a member that was split (store/escrow/split-notices.ts). */
+/** Records the notice of a member that was split (store/writes/escrow/split-notices.ts). */
 import { MerganserError } from '../../base/error.js';
 import { RIGHTS_RECORDS } from '../../base/protocol-version.js';
 import { isLinked, type Member } from '../../sync/membership/member.js';

@@ -10,9 +10,9 @@ import type { CachesStatus, MemoryParts, NodeStatus, SnapshotsStatus } from '../
 import { diskProblems, clusterProblems, scaleProblems, typeProblems, actorProblems } from './status-problems.js';
 import type { StatusSource } from './status-source.js';
 import type { Purpose } from '../memory/connection-status.js';
-import { AbsentHolders } from '../../store/escrow/absent-holders.js';
-import { FrozenCounters } from '../../store/escrow/frozen-counters.js';
-import { LIVE } from '../../store/cells/cells.js';
+import { AbsentHolders } from '../../store/writes/escrow/absent-holders.js';
+import { FrozenCounters } from '../../store/writes/escrow/frozen-counters.js';
+import { LIVE } from '../../store/replica/cells/cells.js';
 import { PROTOCOL } from '../../base/protocol-version.js';
 import { oldestReleaseFor, PROTOCOL_OF } from '../../base/releases.js';
 import { requiredProtocol } from '../../store/writes/version-gate.js';

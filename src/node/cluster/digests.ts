@@ -6,7 +6,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { MerganserError } from '../../base/error.js';
-import { DigestRun, type ExactDigest } from '../../store/digests/exact-digest.js';
+import { DigestRun, type ExactDigest } from '../../store/replica/digests/exact-digest.js';
 import type { Engine } from '../../store/engine.js';
 
 /** The number of cells that are read before the time is checked again. */

@@ -2,7 +2,7 @@
 import { MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
-import type { Lost } from '../../store/handles/bounded.js';
+import type { Lost } from '../../store/data-types/handles/bounded.js';
 import { Turn } from '../../system/turn.js';
 import type { Waits } from './waits.js';
 

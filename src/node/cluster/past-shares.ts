@@ -10,7 +10,7 @@
  */
 import { assert } from '../../base/assert.js';
 import { toMilliseconds } from '../../base/hlc.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Membership } from '../../sync/membership/membership.js';
 import { ALIVE_MARK_MS } from '../storage/alive-mark.js';
 import type { MemberFile, SavedMembers } from '../storage/member-file.js';

@@ -1,6 +1,6 @@
 /** The status of a node, as `/status`, `merganser status --json` and `node.status()` return it. */
 import type { ObjectsStatus } from '../../objects/status.js';
-import type { ExactDigest } from '../../store/digests/exact-digest.js';
+import type { ExactDigest } from '../../store/replica/digests/exact-digest.js';
 import type { PartitionsStatus } from '../../sync/partitions/overview.js';
 import type { PeerStatus } from '../../sync/peer-status.js';
 import type { MemberStatus } from './cluster.js';

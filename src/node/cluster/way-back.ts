@@ -1,7 +1,7 @@
 /** The oldest release that can still return to a cluster. The marks of the version gate determine it. */
 import { MerganserError } from '../../base/error.js';
 import { type CompatibleRelease, oldestReleaseFor, PROTOCOL_OF } from '../../base/releases.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { requiredProtocol } from '../../store/writes/version-gate.js';
 import type { NodeLog } from '../runtime/log.js';
 

@@ -62,7 +62,7 @@ export function snapshotBudget(maxMemory: number): number {
 /**
  * The memory that snapshots may keep even on a full node, so that exports and small reads continue. It applies
  * separately to the earlier states of changed data, and to copies of keys. Larger copies must borrow free memory
- * (store/snapshots/snapshot-copies.ts).
+ * (store/replica/budgets/snapshot-copies.ts).
  */
 export function leastSnapshotBudget(maxMemory: number): number {
   return processLimit(maxMemory) / 32;
@@ -87,17 +87,17 @@ export function keyBudget(maxMemory: number): number {
   return Math.min(heapLimit(), processLimit(maxMemory)) / 16;
 }
 
-/** The memory that copies of partitions may allocate for records before they use it (store/cells/cell-group.ts). */
+/** The memory that copies of partitions may allocate for records before they use it (store/replica/cells/cell-group.ts). */
 export function spareRecordBudget(maxMemory: number): number {
   return processLimit(maxMemory) / 16;
 }
 
-/** The heap that a node can spare for the cache of documents (store/collections/document-cache.ts). */
+/** The heap that a node can spare for the cache of documents (store/features/collections/document-cache.ts). */
 export function documentCacheBudget(maxMemory: number): number {
   return Math.min(heapLimit(), processLimit(maxMemory)) / 64;
 }
 
-/** The memory for the ids and receipts of writes (store/ids). */
+/** The memory for the ids and receipts of writes (store/features/ids). */
 export function idBudget(maxMemory: number): number {
   return Math.min(heapLimit() / 2, processLimit(maxMemory) / 5, 4 * 2 ** 30);
 }

@@ -1,5 +1,5 @@
 /**
- * Keeps the memory of a node within its limit by evicting values of caches (store/caches/caches.ts), so that the node does not
+ * Keeps the memory of a node within its limit by evicting values of caches (store/replica/caches/caches.ts), so that the node does not
  * have to refuse writes.
  *
  * Evictions begin and end at these shares of the memory limit:
@@ -18,7 +18,7 @@
  * With partitions, all stores of the node have one allowance together, and the one with the most values evicts.
  */
 import type { HasTime } from '../../base/steps.js';
-import type { Caches } from '../../store/caches/caches.js';
+import type { Caches } from '../../store/replica/caches/caches.js';
 import type { Engine } from '../../store/engine.js';
 import { timeFor } from '../runtime/work-clock.js';
 import { sumOver } from './budgets.js';

@@ -1,5 +1,5 @@
 /**
- * The memory for the ids of writes (store/ids): what the data leaves free, well before the node would refuse writes.
+ * The memory for the ids of writes (store/features/ids): what the data leaves free, well before the node would refuse writes.
  *
  * A shortage stops their growth at once, but takes memory from them only slowly. A forgotten id is lost in all regions,
  * and a peak such as a large read passes.

@@ -1,12 +1,12 @@
 /**
- * The files for transfers that do not fit beside the data (store/frames/spool.ts). A spool begins in the data folder,
+ * The files for transfers that do not fit beside the data (store/replica/frames/spool.ts). A spool begins in the data folder,
  * and continues in the system's temporary folder if that has no room. Its files vanish with the process.
  */
 import { randomUUID } from 'node:crypto';
 import { statfsSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { assert } from '../../base/assert.js';
-import type { SpoolFile, SpoolPort } from '../../store/frames/spool.js';
+import type { SpoolFile, SpoolPort } from '../../store/replica/frames/spool.js';
 import { type MemoryLimit, NEARLY_FULL } from './memory-limit.js';
 import { volumeSizeOf } from '../../system/volume-size.js';
 import { DiskSpillFile } from './spill-file.js';

@@ -1,4 +1,4 @@
-/** Decides how much memory the unpacked elements and fields of a node's stores may take (store/paging/pager.ts). */
+/** Decides how much memory the unpacked elements and fields of a node's stores may take (store/replica/paging/pager.ts). */
 import { NO_TIME } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import { background, type BackgroundTask } from '../runtime/background.js';

@@ -7,8 +7,8 @@
  * Invariant: a copy serves only if it is *complete*. That is, a serving copy has sent it all data, in this run or in an
  * earlier one whose data it has read; or the partition is new.
  */
-import type { CellGroup } from '../../store/cells/cell-group.js';
-import { KeyScope } from '../../store/cells/key-scope.js';
+import type { CellGroup } from '../../store/replica/cells/cell-group.js';
+import { KeyScope } from '../../store/replica/cells/key-scope.js';
 import { partitionOfKey } from '../../base/hash-slot.js';
 import { isLinked, type Member } from '../../sync/membership/member.js';
 import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';

@@ -7,7 +7,7 @@ import { json } from 'node:stream/consumers';
 import { MerganserError } from '../../base/error.js';
 import { checkKey } from '../../base/key.js';
 import { splitToken } from '../../protocol/partitions/compound-token.js';
-import type { Store } from '../../store/store.js';
+import type { Store } from '../../store/api/store.js';
 import { DEFAULT_WAIT_MS, type Fresh, type KeyedWaitOptions, type WaitOptions, type Waits } from '../cluster/waits.js';
 import type { Copy } from './copy.js';
 import { errorIn } from './http/call.js';

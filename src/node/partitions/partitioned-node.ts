@@ -1,5 +1,5 @@
 /** Connects a node with its partitions: implements the calls that the parts of the node make (ports.ts). */
-import type { Store } from '../../store/store.js';
+import type { Store } from '../../store/api/store.js';
 import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import type { ListenerHandlers } from '../assembly/listener.js';
 import type { MerganserNode } from '../assembly/node.js';

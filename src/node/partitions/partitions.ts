@@ -20,7 +20,7 @@ import { isDownFor, isLinked } from '../../sync/membership/member.js';
 import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import { type Moves, planMoves } from '../../sync/partitions/moves.js';
 import { type Ending, type MapNode, PartitionMap } from '../../sync/partitions/partition-map.js';
-import { CellGroup } from '../../store/cells/cell-group.js';
+import { CellGroup } from '../../store/replica/cells/cell-group.js';
 import { DriverGroup } from '../cluster/driver-group.js';
 import { spareRecordBudget } from '../memory/budgets.js';
 import { processLimit } from '../memory/budgets.js';

@@ -9,7 +9,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { isPlainObject } from '../../base/argument.js';
 import type { Engine } from '../../store/engine.js';
-import { RESERVED } from '../../store/reserved-names.js';
+import { RESERVED } from '../../store/replica/reserved-names.js';
 import { COPY_STATES, type CopyState, type Ending, ENDINGS } from '../../sync/partitions/partition-map.js';
 import { nextIncarnation } from '../runtime/incarnation.js';
 

@@ -5,7 +5,7 @@
  * Each node publishes the rough sizes of its copies in the cluster store, under `sizes/NAME`. They are apart from its
  * report, so that growing data does not rebuild the maps.
  */
-import { RESERVED } from '../../store/reserved-names.js';
+import { RESERVED } from '../../store/replica/reserved-names.js';
 import type { PartitionMap } from '../../sync/partitions/partition-map.js';
 import type { NodeParts } from '../assembly/node-parts.js';
 import type { HeldPartition } from './held-partition.js';

@@ -6,7 +6,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Engine } from '../../store/engine.js';
-import { RESERVED } from '../../store/reserved-names.js';
+import { RESERVED } from '../../store/replica/reserved-names.js';
 
 const ORDER = RESERVED.redisFailover.prefix;
 const RELEASE = RESERVED.redisReleased.prefix;

@@ -1,5 +1,5 @@
 /** The date of a node: that of the system, or one that a test sets. */
-import type { SpoolPort } from '../../store/frames/spool.js';
+import type { SpoolPort } from '../../store/replica/frames/spool.js';
 import type { ReplicatorOptions } from '../../sync/options.js';
 
 export interface WallClock {

@@ -1,9 +1,9 @@
-/** The places that the operation of a client overwrites or removes (store/ids/sessions/session-order.ts). */
+/** The places that the operation of a client overwrites or removes (store/features/ids/sessions/session-order.ts). */
 import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
 import { transactionOf } from '../../protocol/transaction.js';
 import type { Engine } from '../../store/engine.js';
-import type { Addressed } from '../../store/ids/sessions/session-order.js';
+import type { Addressed } from '../../store/features/ids/sessions/session-order.js';
 import { namesOfChanges } from './collections.js';
 import { type Address, kindOfWrite } from './write-kinds.js';
 

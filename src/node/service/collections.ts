@@ -6,7 +6,7 @@
  * Long work is returned as `Steps`, a generator that the caller runs with pauses for other clients.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { checkPolicy } from '../../store/collections/policy.js';
+import { checkPolicy } from '../../store/features/collections/policy.js';
 import type { Permissions } from '../access/permissions.js';
 import { documentPrefix } from '../../base/collection-name.js';
 import { isPlainObject } from '../../base/argument.js';
@@ -18,16 +18,16 @@ import type { Steps } from '../../base/steps.js';
 import { type CollectionOperand, readCollectionOperand, readFields } from '../../protocol/collections.js';
 import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
-import type { AnyDocument, Collection, Entry } from '../../store/collections/collection.js';
-import type { Follower } from '../../store/collections/followers.js';
-import type { CollectionPolicy } from '../../store/collections/policy.js';
-import { checkCountQuery, type Query } from '../../store/collections/query.js';
-import { SnapshotCollection } from '../../store/collections/snapshot-collection.js';
-import type { Waiter } from '../../store/collections/waiters.js';
-import { WrittenFields } from '../../store/elements/written-fields.js';
+import type { AnyDocument, Collection, Entry } from '../../store/features/collections/collection.js';
+import type { Follower } from '../../store/features/collections/followers.js';
+import type { CollectionPolicy } from '../../store/features/collections/policy.js';
+import { checkCountQuery, type Query } from '../../store/features/collections/query.js';
+import { SnapshotCollection } from '../../store/features/collections/snapshot-collection.js';
+import type { Waiter } from '../../store/features/collections/waiters.js';
+import { WrittenFields } from '../../store/writes/elements/written-fields.js';
 import type { Engine } from '../../store/engine.js';
-import type { Synchronous } from '../../store/store.js';
-import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
+import type { Synchronous } from '../../store/api/store.js';
+import type { SnapshotView } from '../../store/features/snapshots/snapshot-view.js';
 
 const READS: readonly number[] = [
   Op.store.find,

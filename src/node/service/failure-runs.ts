@@ -1,14 +1,14 @@
 /**
  * Remembers which writes of a session were refused, until the client acknowledges the errors. One cause usually fails
  * many writes in a row, so the write numbers are run-length encoded. Example: if the writes 4 to 9 were refused, the
- * run is `[4, 9, 'NOT_ALLOWED']`. The runs replicate with the session's record (store/ids/sessions/), so that another node
+ * run is `[4, 9, 'NOT_ALLOWED']`. The runs replicate with the session's record (store/features/ids/sessions/), so that another node
  * can report the errors after a failover.
  *
  * Skipped duplicates are recorded in the same way, but never stop a client. Their oldest runs are dropped instead: if
  * such an answer is lost, the client sees a plain success, as when two regions execute an id.
  */
 import { DUPLICATE } from '../../protocol/methods.js';
-import type { FailureRun } from '../../store/ids/sessions/stored-session.js';
+import type { FailureRun } from '../../store/features/ids/sessions/stored-session.js';
 
 /** A client with this many runs of refusals cannot write until it has acknowledged some. */
 const MAX_RUNS = 1024;

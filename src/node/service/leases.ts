@@ -1,10 +1,10 @@
-/** Executes the operations on leases and their members (store/shares/leases.ts). */
+/** Executes the operations on leases and their members (store/data-types/shares/leases.ts). */
 import { LATER, type Steps } from '../../base/steps.js';
 import { leasedJoinOf } from '../../protocol/leases.js';
 import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
 import type { Engine } from '../../store/engine.js';
-import { Presence } from '../../store/handles/presence.js';
+import { Presence } from '../../store/data-types/handles/presence.js';
 import { performance } from '../runtime/real-time.js';
 
 /** With partitions, a client may have created its lease at another node a moment ago. A join waits this long for it. */

@@ -1,8 +1,8 @@
-/** The names and hashes under which a client's write counts once (store/ids/duplicates/once.ts). */
+/** The names and hashes under which a client's write counts once (store/features/ids/duplicates/once.ts). */
 import { hash } from 'node:crypto';
 import { checkIdOption, type ScopedId } from '../../base/write-id.js';
-import { hashOfParts, hashOfScope, hashOfWrite } from '../../store/ids/duplicates/id-hash.js';
-import type { WriteName } from '../../store/ids/duplicates/write-name.js';
+import { hashOfParts, hashOfScope, hashOfWrite } from '../../store/writes/id-hash.js';
+import type { WriteName } from '../../store/features/ids/duplicates/write-name.js';
 import type { Permissions } from '../access/permissions.js';
 
 /** The result of a write that was skipped. */

@@ -9,7 +9,7 @@ import { finish } from '../../base/steps.js';
 import { MerganserError } from '../../base/error.js';
 import { NO_OPTIONS } from '../../base/known-options.js';
 import type { Engine } from '../../store/engine.js';
-import type { Register } from '../../store/handles/register.js';
+import type { Register } from '../../store/data-types/handles/register.js';
 import { isWait, addsContent, checkMayExpire, isLeaseWrite, isShare, Op, typeOf } from '../../protocol/methods.js';
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
@@ -20,7 +20,7 @@ import { joinBytes } from '../../base/byte-array.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { totalLength } from '../../protocol/pieces.js';
 import { ValueEncoder } from '../../protocol/value-encoder.js';
-import { Listing } from '../../store/handles/listing.js';
+import { Listing } from '../../store/data-types/handles/listing.js';
 import { readChangesOperand } from '../../protocol/changes.js';
 import { readTotalsOperand } from '../../protocol/totals.js';
 

@@ -1,5 +1,5 @@
 /**
- * Removes what sessions have left behind: their records (store/ids/sessions/), which the node calls their *windows*, and
+ * Removes what sessions have left behind: their records (store/features/ids/sessions/), which the node calls their *windows*, and
  * the results and sums that belong to those.
  *
  * Normally the process that served the session last deletes the window. If that process has died, another node deletes
@@ -7,11 +7,11 @@
  * may be wrong, and without the window the client's retried writes would count twice. If several running processes have
  * written concurrent versions, the writer of the latest version is responsible (`keeperOf`).
  */
-import { INTERNAL, LIVE } from '../../store/cells/cells.js';
+import { INTERNAL, LIVE } from '../../store/replica/cells/cells.js';
 import type { Engine } from '../../store/engine.js';
-import { SUMS_PREFIX } from '../../store/counters/session-entries.js';
-import { SESSION_PREFIX, type StoredSession } from '../../store/ids/sessions/stored-session.js';
-import { RESERVED } from '../../store/reserved-names.js';
+import { SUMS_PREFIX } from '../../store/replica/indexes/session-entries.js';
+import { SESSION_PREFIX, type StoredSession } from '../../store/features/ids/sessions/stored-session.js';
+import { RESERVED } from '../../store/replica/reserved-names.js';
 
 /** The sessions of this process, as `forgetExpired` needs them. */
 export interface LocalSessions {

@@ -1,7 +1,7 @@
 /**
  * Ends client sessions that have the option `exactlyOnce`. While such a session is open, each counter keeps the
- * session's increments as a separate sum (store/handles/session-sums.ts). The session also has a *record*: a replicated
- * register with its progress, which `ClientSession` calls its window (store/ids/sessions/).
+ * session's increments as a separate sum (store/data-types/handles/session-sums.ts). The session also has a *record*: a replicated
+ * register with its progress, which `ClientSession` calls its window (store/features/ids/sessions/).
  *
  * When the session ends, one node must transfer each sum into its own part of that counter. This must happen exactly
  * once, and after the last write of the session:
@@ -19,7 +19,7 @@
  * last writes. Then `us` adds the session's sum of 12 to its own sum. Once `eu` has acknowledged that too, `us` deletes
  * the record.
  *
- * Step 2 follows the frontier (store/forgetting/frontier.ts). So while a node is away, a session waits unless it began
+ * Step 2 follows the frontier (store/writes/forgetting/frontier.ts). So while a node is away, a session waits unless it began
  * later, and only this process has served it. If the responsible node ends meanwhile, or has no room for the session in
  * its list, a sweep closes it again (result-window.ts). A sum for an expired counter waits until that counter is removed or extended.
  */

@@ -3,7 +3,7 @@
  * and removes the client's shares when the client ends. A share is the part of a gauge or presence that one client has
  * contributed.
  *
- * The *window* is the replicated record of a session (store/ids/sessions/): how many of its writes are done, and which
+ * The *window* is the replicated record of a session (store/features/ids/sessions/): how many of its writes are done, and which
  * failed. This object is its working copy: `refresh` loads the window, and `save` writes it. The window changes in the
  * same turn of the event loop as the writes, so a node that shows a write also knows that the write is done.
  *
@@ -11,7 +11,7 @@
  * first two, together with the window "2 are done". The client continues there and repeats only write 3.
  *
  * The client owns its shares, and sends them again after each reconnect. This node holds a copy, which outlasts this
- * process by the grace period, and counts once beside the copies of other nodes (store/handles/gauge-ledger.ts).
+ * process by the grace period, and counts once beside the copies of other nodes (store/data-types/handles/gauge-ledger.ts).
  *
  * This class holds state, and other files act on it: writes.ts raises `done` and fills `failures` and `results`;
  * sessions.ts assigns `connection`, and decides when the session ends.
@@ -19,11 +19,11 @@
  * Invariant: `done` only rises.
  */
 import { ERRORS, isErrorCode, MerganserError } from '../../base/error.js';
-import type { Share } from '../../store/data-type.js';
-import type { Counter } from '../../store/handles/counter.js';
-import type { PreviousCopy } from '../../store/handles/moved-shares.js';
-import type { SessionRecord } from '../../store/ids/sessions/session-record.js';
-import { SESSION_PREFIX, type StoredSession } from '../../store/ids/sessions/stored-session.js';
+import type { Share } from '../../store/data-types/data-type.js';
+import type { Counter } from '../../store/data-types/handles/counter.js';
+import type { PreviousCopy } from '../../store/data-types/handles/moved-shares.js';
+import type { SessionRecord } from '../../store/features/ids/sessions/session-record.js';
+import { SESSION_PREFIX, type StoredSession } from '../../store/features/ids/sessions/stored-session.js';
 import type { Engine } from '../../store/engine.js';
 import type { FailedRun } from '../../protocol/answer.js';
 import { Op } from '../../protocol/methods.js';
@@ -37,7 +37,7 @@ import { Shares } from './shares.js';
 import { ClientSnapshots } from './snapshots.js';
 import { WriteResults } from './write-results.js';
 import type { Timers } from '../runtime/timers.js';
-import { Gauge } from '../../store/handles/gauge.js';
+import { Gauge } from '../../store/data-types/handles/gauge.js';
 
 /** The connection that serves a session. */
 export interface SessionConnection {

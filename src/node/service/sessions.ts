@@ -36,7 +36,7 @@ import { SessionQuota } from './session-quota.js';
 import { ShareRemoval } from './share-removal.js';
 import { Shares } from './shares.js';
 import type { Timers } from '../runtime/timers.js';
-import { areLedgersComplete } from '../../store/handles/gauge-ledger.js';
+import { areLedgersComplete } from '../../store/data-types/handles/gauge-ledger.js';
 
 export interface SessionTimes {
   /** How long the shares of a lost client stay. */

@@ -9,7 +9,7 @@
  * is resolved. Each share is handled independently, and errors are never thrown, because no caller would handle them.
  */
 import type { HasTime } from '../../base/steps.js';
-import type { Share } from '../../store/data-type.js';
+import type { Share } from '../../store/data-types/data-type.js';
 import { background, type BackgroundTask } from '../runtime/background.js';
 import type { InternalErrors } from '../runtime/internal-errors.js';
 import type { NodeLog } from '../runtime/log.js';

@@ -4,8 +4,8 @@
  * a crashed program.
  */
 import type { TypeName } from '../../crdt/crdt.js';
-import type { Share } from '../../store/data-type.js';
-import { PresenceShare } from '../../store/handles/presence-share.js';
+import type { Share } from '../../store/data-types/data-type.js';
+import { PresenceShare } from '../../store/data-types/handles/presence-share.js';
 import type { ShareRemoval } from './share-removal.js';
 
 export class Shares {

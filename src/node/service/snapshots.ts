@@ -13,11 +13,11 @@ import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
 import { COLLECTION_READS, STORE_READS, readSnapshotRead } from '../../protocol/snapshot-read.js';
 import type { Engine } from '../../store/engine.js';
-import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
+import type { SnapshotView } from '../../store/features/snapshots/snapshot-view.js';
 import type { Timers } from '../runtime/timers.js';
 import { readSnapshotCollection } from './collections.js';
 import { Target } from './target.js';
-import { Listing } from '../../store/handles/listing.js';
+import { Listing } from '../../store/data-types/handles/listing.js';
 
 /** The measured memory of a snapshot, excluding its copies of changed cells, which have a separate budget. */
 const SNAPSHOT_BYTES = 6000;

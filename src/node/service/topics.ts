@@ -26,7 +26,7 @@ import { EncodedValue } from '../../base/encoded-value.js';
 import { LATER, type Steps } from '../../base/steps.js';
 import { MerganserError } from '../../base/error.js';
 import type { Span } from '../../base/calendar.js';
-import type { Follower } from '../../store/collections/followers.js';
+import type { Follower } from '../../store/features/collections/followers.js';
 import type { Engine } from '../../store/engine.js';
 import { totalLength, type Pieces } from '../../protocol/pieces.js';
 import { ValueEncoder } from '../../protocol/value-encoder.js';
@@ -49,7 +49,7 @@ import { viewOf } from './live/views.js';
 import { assert } from '../../base/assert.js';
 import { readChangesOperand } from '../../protocol/changes.js';
 import { readTotalsOperand } from '../../protocol/totals.js';
-import type { TotalsReader } from '../../store/totals/open-totals.js';
+import type { TotalsReader } from '../../store/features/totals/open-totals.js';
 
 /** The parts of the service that topics use. */
 export interface TopicHost {

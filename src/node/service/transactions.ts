@@ -15,7 +15,7 @@ import type { Operation } from '../../protocol/operands.js';
 import { commonPartition } from '../../protocol/partitions/scope.js';
 import { reportsExistence, transactionOf, type TransactionReader } from '../../protocol/transaction.js';
 import type { Engine } from '../../store/engine.js';
-import type { WriteName } from '../../store/ids/duplicates/write-name.js';
+import type { WriteName } from '../../store/features/ids/duplicates/write-name.js';
 import { isDocumentWrite, prepareDocumentWrites, waitsForIndexes } from './collections.js';
 import { SKIPPED } from './once.js';
 import { beginWrite, isStoreMethod } from './operations.js';

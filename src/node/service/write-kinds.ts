@@ -7,7 +7,7 @@ import { CODES, Op, type StoreWrite } from '../../protocol/methods.js';
 export type Address = 'key' | 'name' | 'element' | 'element of field' | 'fields';
 
 export interface WriteKind {
-  /** Whether a duplicate's amounts can be taken back (store/ids). */
+  /** Whether a duplicate's amounts can be taken back (store/features/ids). */
   readonly isReversible?: true;
   /** The place that it overwrites or removes, so that it supersedes its client's earlier writes there. */
   readonly address?: Address;

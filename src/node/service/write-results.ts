@@ -22,7 +22,7 @@ import { finish } from '../../base/steps.js';
 import { ValueEncoder } from '../../protocol/value-encoder.js';
 import type { Engine } from '../../store/engine.js';
 import type { Permissions } from '../access/permissions.js';
-import type { KeptResult, ResultEntry, ResultParts } from '../../store/ids/sessions/stored-session.js';
+import type { KeptResult, ResultEntry, ResultParts } from '../../store/features/ids/sessions/stored-session.js';
 import { partName } from './result-window.js';
 
 /** The limit for all results in the window. The window is one value, and needs room for its other fields too. */

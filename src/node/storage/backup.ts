@@ -18,7 +18,7 @@
 import { joinBytes } from '../../base/byte-array.js';
 import { MerganserError } from '../../base/error.js';
 import { utf8 } from '../../base/text.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { JournalWriter } from '../../sync/journal/journal-writer.js';
 import type { ClusterSecret } from '../access/secret.js';
 import { runAsBackground } from '../runtime/work-clock.js';

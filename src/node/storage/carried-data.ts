@@ -2,8 +2,8 @@
  * A checkpoint of a closed store that no data folder keeps, on its way to the next incarnation in the same process. It
  * waits in a temporary file if there is room, because two stores may not fit into memory.
  */
-import type { SpoolFile } from '../../store/frames/spool.js';
-import type { Replica } from '../../store/replica.js';
+import type { SpoolFile } from '../../store/replica/frames/spool.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import { JournalWriter } from '../../sync/journal/journal-writer.js';
 import { openSpoolFile } from '../memory/spools.js';

@@ -2,7 +2,7 @@
  * Reserves cells for the rest of a file that recovery.ts reads, by extrapolating from the part that was read. Growing
  * the index step by step would take a third of the recovery time.
  */
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 
 const FIRST_SAMPLE_CELLS = 1000;
 /** The estimate is repeated each time the number of new cells has grown by this factor. */

@@ -8,13 +8,13 @@ import { utf8 } from '../../base/text.js';
 import { bounded, boundsOf, isDurableOnly } from '../../crdt/bounded/bounded.js';
 import type { Bounds } from '../../crdt/bounded/escrow.js';
 import { Turn } from '../../system/turn.js';
-import type { Access } from '../../store/access.js';
-import { KeyCollector } from '../../store/changes/key-collector.js';
-import { POLICY_PREFIX, type StoredPolicy } from '../../store/collections/policy.js';
-import { dataTypeOf } from '../../store/data-type.js';
+import type { Access } from '../../store/writes/access.js';
+import { KeyCollector } from '../../store/replica/changes/key-collector.js';
+import { POLICY_PREFIX, type StoredPolicy } from '../../store/features/collections/policy.js';
+import { dataTypeOf } from '../../store/data-types/data-type.js';
 import type { Engine } from '../../store/engine.js';
-import type { PlainKey } from '../../store/export/key-format.js';
-import { readPlainKey } from '../../store/export/plain-key.js';
+import type { PlainKey } from '../../store/data-types/formats/key-format.js';
+import { readPlainKey } from '../../store/api/export/plain-key.js';
 import { DELETED, exportKeys } from './export.js';
 
 export interface ChangedKey extends PlainKey {

@@ -1,7 +1,7 @@
 /** What a copy between clusters needs besides an export: bounds, leased members, policies, and what it cannot carry. */
-import { POLICY_PREFIX } from '../../store/collections/policy.js';
+import { POLICY_PREFIX } from '../../store/features/collections/policy.js';
 import type { Engine } from '../../store/engine.js';
-import { RESERVED_NAMES } from '../../store/reserved-names.js';
+import { RESERVED_NAMES } from '../../store/replica/reserved-names.js';
 import { type ChangeLine, readChange } from './export-changes.js';
 import { exportKeys } from './export.js';
 import { allSessions, isRevoked, presence } from '../../crdt/shares/presence.js';
@@ -12,7 +12,7 @@ import { stringify } from '../../base/json/json-text.js';
 import { toJson } from '../../base/json/json-value.js';
 import { copyForCaller } from '../../base/value.js';
 import { utf8 } from '../../base/text.js';
-import { dataTypeOf } from '../../store/data-type.js';
+import { dataTypeOf } from '../../store/data-types/data-type.js';
 
 export interface LeasedMember {
   readonly presence: string;

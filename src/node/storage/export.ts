@@ -1,5 +1,5 @@
 /**
- * Exports keys as JSON lines, and imports such lines (store/export/plain-key.ts). Example of a line:
+ * Exports keys as JSON lines, and imports such lines (store/api/export/plain-key.ts). Example of a line:
  * `{"key":"calls","type":"counter","value":3}`. An export shows one moment, in the order of the keys. Exports and
  * imports work in slices of a few milliseconds, and only as fast as the client reads or writes.
  *
@@ -11,11 +11,11 @@ import { LATER } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import { checkIntegers } from '../../base/json/json-encoder.js';
 import { stringify } from '../../base/json/json-text.js';
-import type { ImportSummary } from '../../store/export/key-import.js';
-import { makeRoomForJson } from '../../store/export/parsed-size.js';
-import { readPlainKey } from '../../store/export/plain-key.js';
-import type { PlainKey } from '../../store/export/key-format.js';
-import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
+import type { ImportSummary } from '../../store/api/export/key-import.js';
+import { makeRoomForJson } from '../../store/api/export/parsed-size.js';
+import { readPlainKey } from '../../store/api/export/plain-key.js';
+import type { PlainKey } from '../../store/data-types/formats/key-format.js';
+import type { SnapshotView } from '../../store/features/snapshots/snapshot-view.js';
 import { linesIn } from './lines.js';
 import { Turn } from '../../system/turn.js';
 import type { UnloadedDocuments } from '../../objects/documents/unloaded-documents.js';

@@ -25,7 +25,7 @@
 import { hashText, mix } from '../../base/hash.js';
 import { assert } from '../../base/assert.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { NodeLog } from '../runtime/log.js';
 import type { Disk } from './disk.js';
 import { checkpointName, damagedName, journalName } from './journal-file.js';

@@ -40,7 +40,7 @@
 import { queueMicrotask } from '../runtime/real-time.js';
 import { MerganserError } from '../../base/error.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { DiskPort } from '../../sync/options.js';
 import { background, type BackgroundTask } from '../runtime/background.js';
 import type { Timers } from '../runtime/timers.js';

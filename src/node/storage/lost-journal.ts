@@ -6,7 +6,7 @@
  * newest process that the folder knew.
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { type Folder, PARTITIONS_FOLDER } from './disk.js';
 import { numberOf } from './journal-file.js';
 import type { Journal } from './journal.js';

@@ -14,7 +14,7 @@ import { crc32 } from 'node:zlib';
 import { BRIEF_STATES } from '../../base/protocol-version.js';
 import type { HasTime } from '../../base/steps.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { requiredProtocol } from '../../store/writes/version-gate.js';
 import { JournalWriter } from '../../sync/journal/journal-writer.js';
 import type { Disk, DiskFile } from './disk.js';

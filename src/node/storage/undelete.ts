@@ -11,15 +11,15 @@ import { bounded, boundsOf, isDurableOnly } from '../../crdt/bounded/bounded.js'
 import type { Bounds } from '../../crdt/bounded/escrow.js';
 import { Engine } from '../../store/engine.js';
 import { stringify } from '../../base/json/json-text.js';
-import type { PlainKey } from '../../store/export/key-format.js';
-import { readPlainKey } from '../../store/export/plain-key.js';
-import type { SnapshotView } from '../../store/snapshots/snapshot-view.js';
+import type { PlainKey } from '../../store/data-types/formats/key-format.js';
+import { readPlainKey } from '../../store/api/export/plain-key.js';
+import type { SnapshotView } from '../../store/features/snapshots/snapshot-view.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import type { NodeLog } from '../runtime/log.js';
 import { inParallel } from '../../system/in-parallel.js';
 import type { UnloadedDocuments } from '../../objects/documents/unloaded-documents.js';
 import { Turn } from '../../system/turn.js';
-import { dataTypeOf } from '../../store/data-type.js';
+import { dataTypeOf } from '../../store/data-types/data-type.js';
 
 const KEYS_AT_ONCE = 1000;
 /** Bounded counters wait for the rights of other nodes, until none has received any for RIGHTS_MS. */

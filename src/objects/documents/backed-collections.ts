@@ -36,7 +36,7 @@ import {
 import { MerganserError } from '../../base/error.js';
 import { checkKey } from '../../base/key.js';
 import { LATER, type Steps } from '../../base/steps.js';
-import { KeyCollector } from '../../store/changes/key-collector.js';
+import { KeyCollector } from '../../store/replica/changes/key-collector.js';
 import type { Engine } from '../../store/engine.js';
 import type { BackedBucket } from '../buckets/backed-bucket.js';
 import type { StoredObject } from '../backing/whole-object.js';

@@ -6,9 +6,9 @@ import { hasUnresetSum } from '../../crdt/merge/resettable-sums.js';
 import { isActorKind, NO_SLOT } from '../../crdt/memory/slots.js';
 import { REMOVED_TIME, type Version } from '../../crdt/row/fields.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import { LIVE } from '../../store/cells/cells.js';
-import type { Replica } from '../../store/replica.js';
-import { namedVector } from '../../store/tokens/session-token.js';
+import { LIVE } from '../../store/replica/cells/cells.js';
+import type { Replica } from '../../store/replica/replica.js';
+import { namedVector } from '../../store/replica/tokens/session-token.js';
 
 /** Whether a key has a write or a removal that `version` lacks. */
 export function hasWriteBeyond(replica: Replica, key: string, version: VersionVector): boolean {

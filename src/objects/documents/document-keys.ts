@@ -1,7 +1,7 @@
 /** Lists collections, their documents and their objects in pages. */
 import { documentPrefix, folderOf } from '../../base/collection-name.js';
 import { finish } from '../../base/steps.js';
-import { POLICY_PREFIX } from '../../store/collections/policy.js';
+import { POLICY_PREFIX } from '../../store/features/collections/policy.js';
 import type { Engine } from '../../store/engine.js';
 import type { BackedBucket } from '../buckets/backed-bucket.js';
 import { documentKeyOf } from './document-objects.js';

@@ -11,11 +11,11 @@ import { documentPrefix, readDocumentKey, folderOf } from '../../base/collection
 import { MerganserError } from '../../base/error.js';
 import { isSteps, joinInSteps, sortInSteps, type Steps } from '../../base/steps.js';
 import { namesOf } from '../../base/wide-objects.js';
-import { AS_COPY } from '../../store/collections/collection.js';
+import { AS_COPY } from '../../store/features/collections/collection.js';
 import type { Engine } from '../../store/engine.js';
 import { stringify } from '../../base/json/json-text.js';
 import { fromJson, isAmbiguous, OBJECT, toJson } from '../../base/json/json-value.js';
-import { makeRoomForJson } from '../../store/export/parsed-size.js';
+import { makeRoomForJson } from '../../store/api/export/parsed-size.js';
 import type { StoredObject } from '../backing/whole-object.js';
 import type { StoredHeaders } from '../object-store.js';
 import { FIRST_TIMESTAMP } from '../../base/hlc.js';

@@ -15,7 +15,7 @@
  * Cost: one request for each such document, and the memory of the temporary store.
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { POLICY_PREFIX } from '../../store/collections/policy.js';
+import { POLICY_PREFIX } from '../../store/features/collections/policy.js';
 import type { Engine } from '../../store/engine.js';
 import type { StoredObject } from '../backing/whole-object.js';
 import { completeFrom, isLarge, MAX_DOCUMENT_BYTES, mayBePartial, objectAt, objectKeyOf } from './document-objects.js';

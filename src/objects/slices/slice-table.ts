@@ -1,12 +1,12 @@
 /**
  * The slices (pieces of objects) in one tier, memory or disk, and the order in which they are evicted (S3-FIFO,
- * store/caches/eviction-order.ts). A slice is either kept or evictable. A kept slice is never evicted, because this node is
+ * store/replica/caches/eviction-order.ts). A slice is either kept or evictable. A kept slice is never evicted, because this node is
  * responsible for its bytes. An evictable slice is a cached copy, or is no longer needed.
  *
  * Cost: some 200 bytes per slice.
  */
 import { hashText } from '../../base/hash.js';
-import { EvictionOrder } from '../../store/caches/eviction-order.js';
+import { EvictionOrder } from '../../store/replica/caches/eviction-order.js';
 import { SplitMap } from './split-map.js';
 
 /** A number that no slice has. `EvictionOrder.take` returns it if nothing can be evicted. */

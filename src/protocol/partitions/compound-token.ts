@@ -10,9 +10,9 @@ import { fromBase64url, toBase64url } from '../../base/base64url.js';
 import { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_NAME_BYTES, MAX_TOKEN_CHARACTERS } from '../../base/limits.js';
-import { hashBytes } from '../../store/indexes/key-index.js';
-import { writeDots } from '../../store/tokens/dot-codec.js';
-import { readToken, SEED } from '../../store/tokens/session-token.js';
+import { hashBytes } from '../../store/replica/indexes/key-index.js';
+import { writeDots } from '../../store/replica/tokens/dot-codec.js';
+import { readToken, SEED } from '../../store/replica/tokens/session-token.js';
 
 /** A plain token is base64url, so it contains no dot. */
 const PREFIX = 'p.';

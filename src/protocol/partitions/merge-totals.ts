@@ -1,13 +1,23 @@
 /** Merges the totals of several partitions. */
 import { parseFixed } from '../../base/fixed-point.js';
-import { AmountSum } from '../../store/totals/figures/amounts.js';
-import { GroupSums } from '../../store/totals/group-sums.js';
-import { type Findings, Notes } from '../../store/totals/notes.js';
-import { type PartialGroup, topOf } from '../../store/totals/ranking.js';
-import type { CheckedFigure } from '../../store/totals/shape.js';
-import { type PartialRow, Table } from '../../store/totals/table.js';
-import { omittedGroups, type PartialExtras, type PartialTotals, type TotalsResult } from '../../store/totals/tally.js';
-import { DEFAULT_TOP, type Totals, type TotalsExtras, type TotalsTable } from '../../store/totals/totals-request.js';
+import { AmountSum } from '../../store/features/totals/figures/amounts.js';
+import { GroupSums } from '../../store/features/totals/group-sums.js';
+import { type Findings, Notes } from '../../store/features/totals/notes.js';
+import { type PartialGroup, topOf } from '../../store/features/totals/ranking.js';
+import type { CheckedFigure } from '../../store/features/totals/shape.js';
+import { type PartialRow, Table } from '../../store/features/totals/table.js';
+import {
+  omittedGroups,
+  type PartialExtras,
+  type PartialTotals,
+  type TotalsResult,
+} from '../../store/features/totals/tally.js';
+import {
+  DEFAULT_TOP,
+  type Totals,
+  type TotalsExtras,
+  type TotalsTable,
+} from '../../store/features/totals/totals-request.js';
 import { ChangedItems } from './changed-items.js';
 
 type Merge<Result> = (parts: readonly PartialTotals[]) => Result;

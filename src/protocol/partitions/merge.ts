@@ -3,8 +3,8 @@
  * `limit`. The first `limit` items of the whole are then among the items that the partitions return.
  */
 import { compareUtf8 } from '../../base/text-order.js';
-import type { Explanation } from '../../store/collections/search.js';
-import { checkOrder, compareSortKeys, type SortKey, sortKeyOf } from '../../store/collections/sort-order.js';
+import type { Explanation } from '../../store/features/collections/search.js';
+import { checkOrder, compareSortKeys, type SortKey, sortKeyOf } from '../../store/features/collections/sort-order.js';
 import { ChangedItems } from './changed-items.js';
 
 interface Found {

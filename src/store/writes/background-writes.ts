@@ -2,7 +2,7 @@
  * Decides whether a background task may write now. Each task asks for itself, because many have other work that must go
  * on meanwhile.
  */
-import type { Replica } from '../replica.js';
+import type { Replica } from '../replica/replica.js';
 import type { CellWriter } from './cell-writer.js';
 
 /**

@@ -12,9 +12,9 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_VERSIONED_BYTES, MAX_VERSIONED_ELEMENTS } from '../../base/limits.js';
 import type { VersionCondition } from '../../base/transaction-conditions.js';
 import { expiry } from '../../crdt/scalars/expiry.js';
-import { EXPIRES, LIVE } from '../cells/cells.js';
-import { type Digest, hex, shownDigest } from '../digests/digest.js';
-import type { Replica } from '../replica.js';
+import { EXPIRES, LIVE } from '../replica/cells/cells.js';
+import { type Digest, hex, shownDigest } from '../replica/digests/digest.js';
+import type { Replica } from '../replica/replica.js';
 
 /** The version of a key that does not exist. */
 const MISSING = '0';

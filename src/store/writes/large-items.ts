@@ -11,9 +11,9 @@ import {
 } from '../../base/limits.js';
 import { LARGE_ITEMS } from '../../base/protocol-version.js';
 import type { Storable } from '../../base/value.js';
-import { INTERNAL } from '../cells/cells.js';
-import { PARENT_BYTES } from '../cells/name-buffer.js';
-import type { Replica } from '../replica.js';
+import { INTERNAL } from '../replica/cells/cells.js';
+import { PARENT_BYTES } from '../replica/cells/name-buffer.js';
+import type { Replica } from '../replica/replica.js';
 import type { VersionGate } from './version-gate.js';
 
 interface Access {

@@ -10,8 +10,8 @@
  */
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { completeCopy, copyActive } from '../../crdt/merge/partial-copy.js';
-import { homeOf } from '../cells/cells.js';
-import type { Replica } from '../replica.js';
+import { homeOf } from '../replica/cells/cells.js';
+import type { Replica } from '../replica/replica.js';
 import { MerganserError } from '../../base/error.js';
 import { register } from '../../crdt/register/register.js';
 import { FieldList } from '../../crdt/row/fields.js';

@@ -12,10 +12,10 @@ import { MerganserError } from '../../base/error.js';
 import { NEVER } from '../../base/expiry-time.js';
 import { OLDEST_PROTOCOL, PROTOCOL } from '../../base/protocol-version.js';
 import * as registers from '../../crdt/register/register.js';
-import { RESERVED, reservedKey } from '../reserved-names.js';
+import { RESERVED, reservedKey } from '../replica/reserved-names.js';
 import type { CellWriter } from './cell-writer.js';
-import { INTERNAL, LIVE, NO_CELL } from '../cells/cells.js';
-import type { Replica } from '../replica.js';
+import { INTERNAL, LIVE, NO_CELL } from '../replica/cells/cells.js';
+import type { Replica } from '../replica/replica.js';
 
 interface Access extends CellWriter {
   readonly replica: Replica;

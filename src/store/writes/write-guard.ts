@@ -9,8 +9,8 @@
  * Cost: one comparison per write, unless a transaction or a snapshot is open.
  */
 import { MerganserError } from '../../base/error.js';
-import type { Replica } from '../replica.js';
-import type { SnapshotImages } from '../snapshots/snapshot-images.js';
+import type { Replica } from '../replica/replica.js';
+import type { SnapshotImages } from '../replica/before-images/snapshot-images.js';
 import { UndoLog } from './undo-log.js';
 
 export class WriteGuard {

@@ -25,9 +25,9 @@ import { assert } from '../../base/assert.js';
 import type { Reader } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
-import { type DecodedFrame, frameOf } from '../../store/frames/decoded-frame.js';
-import type { StagingArea } from '../../store/frames/staging-area.js';
+import type { Replica } from '../../store/replica/replica.js';
+import { type DecodedFrame, frameOf } from '../../store/replica/frames/decoded-frame.js';
+import type { StagingArea } from '../../store/replica/frames/staging-area.js';
 import { CellNumbers } from '../wire/cell-numbers.js';
 import { type Begin, readReference } from './bulk-message.js';
 import { stageCells } from '../wire/cell-decoder.js';
@@ -36,10 +36,10 @@ import { checkOwnWrites } from '../replication/diverged-writes.js';
 import type { ActorNumbers } from '../wire/actor-numbers.js';
 import { isActorKind, NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import type { Steps } from '../../base/steps.js';
-import type { SpoolPort } from '../../store/frames/spool.js';
+import type { SpoolPort } from '../../store/replica/frames/spool.js';
 import { SpooledTransfer, type Verdict } from './spooled-transfer.js';
 import type { SurveyedFrame } from './survey.js';
-import { checkCapacity } from '../../store/cells/capacity.js';
+import { checkCapacity } from '../../store/replica/cells/capacity.js';
 
 /**
  * How often a transfer may repeat each cell, on average. The sender repeats the cells that change during the transfer,

@@ -15,8 +15,8 @@
  * sent, 3,000 of them change again. These are round 1. The transfer limits its rounds, so that it ends even under
  * constant writes.
  */
-import { NO_CELL } from '../../store/cells/cells.js';
-import type { Replica } from '../../store/replica.js';
+import { NO_CELL } from '../../store/replica/cells/cells.js';
+import type { Replica } from '../../store/replica/replica.js';
 
 export class CellCursor {
   readonly #replica: Replica;

@@ -21,7 +21,7 @@
  * the sender continues with the others.
  */
 import { MerganserError } from '../../base/error.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
 import { type Begin, writeResume } from './bulk-message.js';

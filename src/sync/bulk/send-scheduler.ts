@@ -27,7 +27,7 @@
  * chunk that it has.
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
 import type { MemoryPort } from '../options.js';

@@ -1,5 +1,5 @@
 /**
- * One pass over spooled chunks (store/frames/spool.ts). It validates their cells, and lists the states in the staging
+ * One pass over spooled chunks (store/replica/frames/spool.ts). It validates their cells, and lists the states in the staging
  * area without keeping them. Unlike wire/cell-decoder.ts, it can pass over cells for which there is no room yet.
  */
 import { Reader } from '../../base/bytes.js';
@@ -9,10 +9,10 @@ import { map } from '../../crdt/containers/map.js';
 import { Slots } from '../../crdt/memory/slots.js';
 import { isContainerCell, mayBeChildOf } from '../../crdt/nesting.js';
 import { typeOfTag } from '../../crdt/registry.js';
-import { NO_CELL } from '../../store/cells/cells.js';
-import type { Spool, SpooledChunk } from '../../store/frames/spool.js';
-import type { StagingArea } from '../../store/frames/staging-area.js';
-import type { Replica } from '../../store/replica.js';
+import { NO_CELL } from '../../store/replica/cells/cells.js';
+import type { Spool, SpooledChunk } from '../../store/replica/frames/spool.js';
+import type { StagingArea } from '../../store/replica/frames/staging-area.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { CellBitSet } from '../wire/cell-bit-set.js';
 import { definesRow, numberAfter, readState, readType, skipKey } from '../wire/cell-decoder.js';
 import { BARE, DEFINED } from '../wire/cell-encoder.js';

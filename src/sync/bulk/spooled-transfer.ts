@@ -16,11 +16,11 @@
 import { assert } from '../../base/assert.js';
 import { finish, type Steps } from '../../base/steps.js';
 import type { WireContext } from '../../crdt/crdt.js';
-import { checkCapacity } from '../../store/cells/capacity.js';
-import type { DecodedFrame } from '../../store/frames/decoded-frame.js';
-import { Spool, type SpooledChunk, type SpoolPort } from '../../store/frames/spool.js';
-import type { StagingArea } from '../../store/frames/staging-area.js';
-import type { Replica } from '../../store/replica.js';
+import { checkCapacity } from '../../store/replica/cells/capacity.js';
+import type { DecodedFrame } from '../../store/replica/frames/decoded-frame.js';
+import { Spool, type SpooledChunk, type SpoolPort } from '../../store/replica/frames/spool.js';
+import type { StagingArea } from '../../store/replica/frames/staging-area.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { CellNumbers } from '../wire/cell-numbers.js';
 import { type ScannedCells, SpoolScan } from './spool-scan.js';
 import { Survey, type SurveyedFrame } from './survey.js';

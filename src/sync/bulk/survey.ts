@@ -9,8 +9,8 @@ import type { Crdt } from '../../crdt/crdt.js';
 import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import { hasDotsBeyond } from '../../crdt/merge/chain.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import type { StagingArea } from '../../store/frames/staging-area.js';
-import type { Replica } from '../../store/replica.js';
+import type { StagingArea } from '../../store/replica/frames/staging-area.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { CellBitSet } from '../wire/cell-bit-set.js';
 
 /** Rough sizes in memory. They only weigh what a frame adds against what it frees. */

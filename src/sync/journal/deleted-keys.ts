@@ -6,8 +6,8 @@
 import { isSentWhole } from '../../crdt/merge/chain-codec.js';
 import { expiry } from '../../crdt/scalars/expiry.js';
 import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
-import { INTERNAL, LIVE } from '../../store/cells/cells.js';
-import type { Replica } from '../../store/replica.js';
+import { INTERNAL, LIVE } from '../../store/replica/cells/cells.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { CellBitSet } from '../wire/cell-bit-set.js';
 
 export class DeletedKeys {

@@ -32,7 +32,7 @@
 import { assert } from '../../base/assert.js';
 import { OLDEST_PROTOCOL } from '../../base/protocol-version.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { BulkSend, type FramePosition } from '../bulk/bulk-send.js';
 import { writeBegin } from '../bulk/bulk-message.js';
 import { EVERY_ACTOR } from '../replication/sent-changes.js';

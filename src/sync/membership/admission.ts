@@ -39,7 +39,7 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_START_AHEAD_MS } from '../../base/limits.js';
 import { PROTOCOL } from '../../base/protocol-version.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { requiredProtocol } from '../../store/writes/version-gate.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';

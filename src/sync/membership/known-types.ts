@@ -2,14 +2,14 @@
  * Keeps replication safe while only some members know a custom data type (protocol/register-type.ts). A node cannot
  * merge cells of an unknown type. Nor can the sender leave them out, because the frame's version vector would then
  * claim writes that the receiver lacks. So one such cell blocks all replication to that node. Three rules apply:
- *   - no key of a type can be created while any member lacks the type (store/access.ts);
+ *   - no key of a type can be created while any member lacks the type (store/writes/access.ts);
  *   - a node cannot join if the cluster has keys of a type that the node lacks (`checkTypes`);
  *   - if nodes with different types meet after both have written, the one that lacks a type receives nothing until it
  *     is restarted with that type. Its own writes are still replicated, so the restart loses none.
  */
 import { MerganserError } from '../../base/error.js';
 import { typeOfTag } from '../../crdt/registry.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { MemberRow } from './member-table.js';
 
 /**

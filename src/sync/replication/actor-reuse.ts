@@ -32,8 +32,8 @@
  */
 import { INITIAL_ACTOR } from '../../base/actor.js';
 import { MAX_DOT } from '../../base/limits.js';
-import { consultWitnesses } from '../../store/escrow/witnesses.js';
-import type { Replica } from '../../store/replica.js';
+import { consultWitnesses } from '../../store/writes/escrow/witnesses.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Links } from '../links.js';
 import { isLinked, type Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
@@ -48,7 +48,7 @@ export interface ActorReuseOptions {
   readonly downAfterMs: number;
   readonly heartbeatMs: number;
   readonly mayReuseActor: () => boolean;
-  /** An actor comes with its rights, of which a notice may freeze some (store/escrow/split-notices.ts). */
+  /** An actor comes with its rights, of which a notice may freeze some (store/writes/escrow/split-notices.ts). */
   readonly confirmNotices: () => boolean;
   readonly isReusable: (actor: number) => boolean;
 }
@@ -153,7 +153,7 @@ export class ActorReuse {
     return this.#membership.own.state === 'joining' && this.#replica.hasNoWrites && this.#earlierActors().length > 0;
   }
 
-  /** While this node was no member, another one may have taken over its rights (store/escrow/former-members.ts). */
+  /** While this node was no member, another one may have taken over its rights (store/writes/escrow/former-members.ts). */
   #hasTakeoversOfHeirs(members: readonly Member[]): boolean {
     if (this.#membership.own.protocol < SHARED_RIGHTS) return true;
     for (const member of members)

@@ -27,7 +27,7 @@
  */
 import type { Reader } from '../../base/bytes.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Links } from '../links.js';
 import type { MemberTable } from '../membership/member-table.js';
 import type { Member } from '../membership/member.js';

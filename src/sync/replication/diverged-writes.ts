@@ -26,7 +26,7 @@ import { MerganserError } from '../../base/error.js';
 import { areSameIssuers, issuerOf, type Issuer, type Issuers, firstDivergedDot } from '../../base/issuers.js';
 import { MAX_START_AHEAD_MS } from '../../base/limits.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 
 /** The part of a replica that the checks read. */
 export type ReplicaView = Pick<Replica, 'actors' | 'node' | 'vv'>;

@@ -4,7 +4,7 @@
  * such a key need not wait for it when it expires.
  *
  * The exposure is the version vector at the last contact, joined with the exposures that peers report (inquiries.ts).
- * A period of store/expiry/key-births.ts begins at that contact, and again whenever the exposure turns out to cover a
+ * A period of store/replica/indexes/key-births.ts begins at that contact, and again whenever the exposure turns out to cover a
  * write that has arrived since.
  *
  * Example: `us` loses its link to `ap` at us:10. `eu` still reaches `ap`, and forwards writes up to us:14 before its
@@ -20,8 +20,8 @@
  */
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Engine } from '../../store/engine.js';
-import type { Frontier } from '../../store/forgetting/frontier.js';
-import type { Replica } from '../../store/replica.js';
+import type { Frontier } from '../../store/writes/forgetting/frontier.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { isIndirectlyConnected, isLinked, type Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 

@@ -15,7 +15,7 @@
  * queue.
  */
 import { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { ClusterSize } from '../membership/cluster-size.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';

@@ -2,8 +2,8 @@
  * Determines whether an ended incarnation (one run of a node) is *final*: this replica has all of its writes that exist
  * anywhere, and no replica can receive further ones. Two decisions need this:
  *
- * - Another process may spend the incarnation's remaining rights in bounded counters (store/escrow).
- * - A write of the incarnation that is still missing counts as lost (store/tokens/token-coverage.ts).
+ * - Another process may spend the incarnation's remaining rights in bounded counters (store/writes/escrow).
+ * - A write of the incarnation that is still missing counts as lost (store/replica/tokens/token-coverage.ts).
  *
  * A node that knows of the end accepts no more writes from that incarnation directly, only from other nodes that have
  * them. From then on, writes of the incarnation are only copied between members. It is therefore final once
@@ -18,7 +18,7 @@
  * records the end, so a hash equal to this node's proves condition 1. Each member must answer for itself: a report
  * about another member does not count (hole H9 in docs/internals/replication.md).
  */
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import type { Barriers } from './barrier.js';

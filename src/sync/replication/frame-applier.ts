@@ -4,7 +4,7 @@
  *   1. It waits until the replica covers its *base*, the version vector that it builds on. Usually that is at once.
  *   2. Its claims about other nodes, such as "eu has made 500 writes", are verified (frame-claims.ts).
  *   3. All of its cells are decoded and checked. The replica does not change yet.
- *   4. `Replica.apply` merges it (store/frames/frame-merger.ts), and it becomes visible as a whole.
+ *   4. `Replica.apply` merges it (store/replica/frames/frame-merger.ts), and it becomes visible as a whole.
  *
  * `#applyHead` takes one frame through these stages. If a frame fails in stage 2 or 3, all parked frames of its peer
  * are discarded.
@@ -15,15 +15,15 @@
  * A *full* frame contains all cells of its sender instead of recent changes. It can also remove local cells that it
  * omits, because the sender may have dropped the tombstones of those cells. A *large* frame is a bulk transfer, or a
  * full frame for a large store. Merging it in one step would block the node. It becomes visible at once like any frame,
- * but each of its cells is merged only before its next use, or in the background (store/frames/overlay.ts).
+ * but each of its cells is merged only before its next use, or in the background (store/replica/frames/overlay.ts).
  */
 import { assert } from '../../base/assert.js';
 import { asMerganserError, type MerganserError } from '../../base/error.js';
 import { Reader } from '../../base/bytes.js';
 import { Slots } from '../../crdt/memory/slots.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
-import type { DecodedFrame } from '../../store/frames/decoded-frame.js';
+import type { Replica } from '../../store/replica/replica.js';
+import type { DecodedFrame } from '../../store/replica/frames/decoded-frame.js';
 import type { Link } from '../link.js';
 import { decodeCells } from '../wire/frame.js';
 import type { FrameClaims } from './frame-claims.js';

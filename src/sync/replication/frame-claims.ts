@@ -41,9 +41,9 @@
  */
 import { MerganserError } from '../../base/error.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import type { DecodedFrame } from '../../store/frames/decoded-frame.js';
-import { wouldRemoveOmitted } from '../../store/frames/omitted-cells.js';
-import type { Replica } from '../../store/replica.js';
+import type { DecodedFrame } from '../../store/replica/frames/decoded-frame.js';
+import { wouldRemoveOmitted } from '../../store/replica/frames/omitted-cells.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
 import { isNewcomer } from '../membership/member.js';

@@ -3,7 +3,7 @@
  * starts from that folder has half of a transfer, so it waits for the rest as long as any member may still bring it.
  */
 import { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Link } from '../link.js';
 import type { Links } from '../links.js';
 import { isLinked } from '../membership/member.js';

@@ -1,5 +1,5 @@
 /**
- * Decides when a replica drops its ghosts, the temporary tombstones of removals (store/cells/ghosts.ts). Usually a ghost is
+ * Decides when a replica drops its ghosts, the temporary tombstones of removals (store/replica/cells/ghosts.ts). Usually a ghost is
  * dropped once every member has acknowledged its removals, and the journal of this node has encoded them.
  *
  * A member that stays away, or has a slow link, would make the ghosts pile up. So in four cases the node waits for
@@ -18,21 +18,21 @@
  * The ghost of a *sum* (a counter or score) always waits for the nodes that have written to it. A node that has not
  * seen a reset still sends its old sum, and only the ghost records how much of that sum must be subtracted. If such a
  * writer has ended, the ghost waits for all members, because any of them may have its last sum. It waits for an
- * evicted writer too (store/forgetting/frontier.ts).
+ * evicted writer too (store/writes/forgetting/frontier.ts).
  *
  * Once per heartbeat, a *round* inspects all ghosts, spread over several calls of `collect`.
  */
 import { KEPT_RESETS } from '../../base/protocol-version.js';
 import type { HasTime } from '../../base/steps.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import type { Exemptions } from '../../store/cells/ghosts.js';
-import type { Replica } from '../../store/replica.js';
+import type { Exemptions } from '../../store/replica/cells/ghosts.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { isAcknowledging, isLinked, type Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import type { Exposures } from './exposures.js';
 import { settle } from './member-progress.js';
-import { isWrittenBy } from '../../store/counters/kept-resets.js';
-import type { Frontier } from '../../store/forgetting/frontier.js';
+import { isWrittenBy } from '../../store/data-types/counters/kept-resets.js';
+import type { Frontier } from '../../store/writes/forgetting/frontier.js';
 
 /** A call inspects at most this many ghosts. Dropping them takes 25 ms, with ten million keys. */
 const MAX_PER_CALL = 2048;

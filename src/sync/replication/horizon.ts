@@ -5,8 +5,8 @@
  * Example: this node has the writes of `eu` up to 12:05, and those of `us` up to 12:03. The horizon is 12:03.
  */
 import { INQUIRIES } from '../../base/protocol-version.js';
-import type { Horizon, HorizonScope } from '../../store/cluster-view.js';
-import type { Replica } from '../../store/replica.js';
+import type { Horizon, HorizonScope } from '../../store/replica/cluster-view.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { isLinked, isIndirectlyConnected } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import type { Exposure } from './exposures.js';

@@ -16,7 +16,7 @@ import type { Reader } from '../../base/bytes.js';
 import { INQUIRIES } from '../../base/protocol-version.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Engine } from '../../store/engine.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Link } from '../link.js';
 import type { Links } from '../links.js';
 import { isIndirectlyConnected, isLinked } from '../membership/member.js';

@@ -3,7 +3,7 @@
  * peers relay (inquiries.ts).
  */
 import type { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Member } from '../membership/member.js';
 import { receivedThrough } from './progress.js';
 import type { Reading } from './timeline.js';

@@ -11,7 +11,7 @@
  * A reading has two times. `wall` is the wall clock of the node that wrote, and is shown to people. `at` is this node's
  * monotonic clock, like `now`. Ages are computed from `at`, so that a wrong wall clock cannot distort them.
  */
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Link } from '../link.js';
 import type { Member } from '../membership/member.js';
 import type { MemoryReport, Report } from '../wire/heartbeat-message.js';

@@ -23,7 +23,7 @@
 import { Reader } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { readBegin, readChunkStart } from '../bulk/bulk-message.js';
 import { ReceiveSessions } from '../bulk/receive-sessions.js';
 import type { ClusterSize } from '../membership/cluster-size.js';

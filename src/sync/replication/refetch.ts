@@ -6,7 +6,7 @@
  *   any data has changed                                                          4 s, 16 s, 64 s, then 256 s
  *   nothing, although a passing shortage may have ended                           8 s, and eight times as long each time
  */
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Member } from '../membership/member.js';
 import type { ReplicatorOptions } from '../options.js';
 

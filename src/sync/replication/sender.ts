@@ -28,7 +28,7 @@
  */
 import { assert } from '../../base/assert.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { SendScheduler } from '../bulk/send-scheduler.js';
 import type { Resume } from '../bulk/bulk-message.js';
 import type { Links } from '../links.js';

@@ -1,5 +1,5 @@
 /** Detects a link that carries heartbeats, but not the writes that they report. A new link starts both streams afresh. */
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Link } from '../link.js';
 import { PerLink } from '../per-link.js';
 import { receivedThrough } from './progress.js';

@@ -12,7 +12,7 @@
  * Bounded counters depend on this. A node announces how much of its quota it may spend, and spends it only once that
  * announcement is backed up.
  */
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { isAcknowledging } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import type { DiskPort } from '../options.js';

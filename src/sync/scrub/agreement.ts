@@ -1,5 +1,5 @@
 /** The result of comparing a peer's content with this node's, as reported by status. */
-import type { ReadableName } from '../../store/cells/cell-path.js';
+import type { ReadableName } from '../../store/replica/cells/cell-path.js';
 
 export interface Agreement {
   /**

@@ -9,8 +9,8 @@
  *
  * A bucket is *excluded* from the comparison if its cells have changed during the comparison (comparison.ts).
  */
-import type { Digest } from '../../store/digests/digest.js';
-import type { DigestWalk } from '../../store/digests/digest-walk.js';
+import type { Digest } from '../../store/replica/digests/digest.js';
+import type { DigestWalk } from '../../store/replica/digests/digest-walk.js';
 import { GROUPS } from './digest-message.js';
 
 /** The digest of all buckets. */

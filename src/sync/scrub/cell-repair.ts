@@ -1,6 +1,6 @@
 /**
  * Sends and receives the state of a single cell, to repair two replicas that have the same writes but different data.
- * store/digests/repair.ts decides which state is right. A repair makes no new write, so the version vector does not change.
+ * store/replica/digests/repair.ts decides which state is right. A repair makes no new write, so the version vector does not change.
  *
  * Example: a bit error has erased the increments of `us` in the counter `calls` at `eu`. Both nodes call
  * `encodeForRepair` and exchange the results. `mergeForRepair` then restores the increments at `eu`, and changes
@@ -16,11 +16,11 @@ import { isContainerCell, mayBeChildOf } from '../../crdt/nesting.js';
 import { typeOfTag } from '../../crdt/registry.js';
 import { NO_SLOT, Slots } from '../../crdt/memory/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import { cellDigest } from '../../store/digests/digest.js';
-import { type CellPath, cellAt } from '../../store/cells/cell-path.js';
-import { NO_CELL } from '../../store/cells/cells.js';
-import { dropImpossible, repair as repairCell } from '../../store/digests/repair.js';
-import type { Replica } from '../../store/replica.js';
+import { cellDigest } from '../../store/replica/digests/digest.js';
+import { type CellPath, cellAt } from '../../store/replica/cells/cell-path.js';
+import { NO_CELL } from '../../store/replica/cells/cells.js';
+import { dropImpossible, repair as repairCell } from '../../store/replica/digests/repair.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Link } from '../link.js';
 import { isUtf8 } from '../../base/is-utf8.js';
 

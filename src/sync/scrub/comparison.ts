@@ -30,7 +30,7 @@
  *
  * A cell counts as different only if both sides have its state as of the cut, so concurrent writes cause no false
  * alarms: buckets with newer changes on either side are left out. For a repair both sides exchange their states, and
- * each accepts the other's only if its own has not changed since the comparison (store/digests/repair.ts).
+ * each accepts the other's only if its own has not changed since the comparison (store/replica/digests/repair.ts).
  *
  * Invariants: the replica does not change before a difference was found; each side processes at most one cut at a time.
  * Source: two-level hash buckets as in Dynamo's anti-entropy, compared at a version vector instead of at rest.
@@ -39,11 +39,11 @@ import { assert } from '../../base/assert.js';
 import { MerganserError } from '../../base/error.js';
 import { CHARGED_ITEMS } from '../../base/protocol-version.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import type { Digest } from '../../store/digests/digest.js';
-import { type CellList, DigestWalk, hasNewerChanges } from '../../store/digests/digest-walk.js';
-import { type CellPath, cellAt } from '../../store/cells/cell-path.js';
-import { NO_CELL } from '../../store/cells/cells.js';
-import type { Replica } from '../../store/replica.js';
+import type { Digest } from '../../store/replica/digests/digest.js';
+import { type CellList, DigestWalk, hasNewerChanges } from '../../store/replica/digests/digest-walk.js';
+import { type CellPath, cellAt } from '../../store/replica/cells/cell-path.js';
+import { NO_CELL } from '../../store/replica/cells/cells.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { CellState, DigestMessage } from './digest-message.js';
 import type { Link } from '../link.js';
 import { encodeForRepair, mergeForRepair } from './cell-repair.js';

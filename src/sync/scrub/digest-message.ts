@@ -23,9 +23,9 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_ELEMENT_BYTES, MAX_RESERVED_KEY_BYTES, SMALL_VALUE_BYTES } from '../../base/limits.js';
 import { printable } from '../../base/printable.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import type { Digest } from '../../store/digests/digest.js';
-import type { ListedCell } from '../../store/digests/digest-walk.js';
-import { type CellPath, pathBytes } from '../../store/cells/cell-path.js';
+import type { Digest } from '../../store/replica/digests/digest.js';
+import type { ListedCell } from '../../store/replica/digests/digest-walk.js';
+import { type CellPath, pathBytes } from '../../store/replica/cells/cell-path.js';
 import { DIGEST, readVector, writeVector } from '../wire/message.js';
 import { type ActorNumbers, writeActors } from '../wire/actor-numbers.js';
 

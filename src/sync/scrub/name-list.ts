@@ -1,6 +1,6 @@
 /** Names the keys in which two replicas differ, for the log and for `status`. */
 import { quoted } from '../../base/printable.js';
-import type { ReadableName } from '../../store/cells/cell-path.js';
+import type { ReadableName } from '../../store/replica/cells/cell-path.js';
 
 /** Number of cell names in a message for people. */
 const NAMES_IN_MESSAGE = 10;

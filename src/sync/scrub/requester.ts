@@ -19,10 +19,10 @@
  * The base class runs the two long local jobs in steps: `walk`, and `list`, which lists the cells of the differing
  * buckets. It calls `finishWalk` or `finishList` when the job is done.
  */
-import type { Digest } from '../../store/digests/digest.js';
-import { CellList, type ListedCell } from '../../store/digests/digest-walk.js';
-import type { CellPath } from '../../store/cells/cell-path.js';
-import type { Replica } from '../../store/replica.js';
+import type { Digest } from '../../store/replica/digests/digest.js';
+import { CellList, type ListedCell } from '../../store/replica/digests/digest-walk.js';
+import type { CellPath } from '../../store/replica/cells/cell-path.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Link } from '../link.js';
 import { differingBuckets, differingGroups, totalOf } from './bucket-digests.js';
 import {

@@ -12,10 +12,10 @@
  *
  * The base class advances `walk` and `list` in steps, and calls `finishWalk` and `finishList` when they are complete.
  */
-import type { Digest } from '../../store/digests/digest.js';
-import { CellList, type DigestWalk } from '../../store/digests/digest-walk.js';
-import type { CellPath } from '../../store/cells/cell-path.js';
-import type { Replica } from '../../store/replica.js';
+import type { Digest } from '../../store/replica/digests/digest.js';
+import { CellList, type DigestWalk } from '../../store/replica/digests/digest-walk.js';
+import type { CellPath } from '../../store/replica/cells/cell-path.js';
+import type { Replica } from '../../store/replica/replica.js';
 import type { Link } from '../link.js';
 import { bucketsOf, groupDigests, totalOf } from './bucket-digests.js';
 import { ABSENT, type Ask, Comparison, pathAsText, MAX_REPAIRED, wrongSide } from './comparison.js';

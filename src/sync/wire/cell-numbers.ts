@@ -23,7 +23,7 @@
  * in each page cleans that page.
  */
 import { assert } from '../../base/assert.js';
-import { NO_CELL } from '../../store/cells/cells.js';
+import { NO_CELL } from '../../store/replica/cells/cells.js';
 import { CellBitSet } from './cell-bit-set.js';
 
 /**

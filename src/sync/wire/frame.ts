@@ -29,15 +29,15 @@ import { MerganserError } from '../../base/error.js';
 import { MAX_DOT } from '../../base/limits.js';
 import type { Slots } from '../../crdt/memory/slots.js';
 import { nextAhead, NO_ACTOR, VersionVector } from '../../crdt/version-vector.js';
-import type { Replica } from '../../store/replica.js';
-import type { DecodedFrame } from '../../store/frames/decoded-frame.js';
+import type { Replica } from '../../store/replica/replica.js';
+import type { DecodedFrame } from '../../store/replica/frames/decoded-frame.js';
 import { checkOwnWrites } from '../replication/diverged-writes.js';
 import { type ActorNumbers, writeActors } from './actor-numbers.js';
 import { type PeerNumbers, stageCells } from './cell-decoder.js';
 import { CellEncoder } from './cell-encoder.js';
 import type { CellBitSet } from './cell-bit-set.js';
 import { checkPartition, FRAME, PARTITION } from './message.js';
-import { PREFETCH_BATCH } from '../../store/cells/prefetcher.js';
+import { PREFETCH_BATCH } from '../../store/replica/cells/prefetcher.js';
 import { BRIEF_STATES, OLDEST_PROTOCOL } from '../../base/protocol-version.js';
 
 /** The bit in `flags` that marks a full frame. */

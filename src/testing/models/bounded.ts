@@ -14,7 +14,7 @@ import * as boundedCrdt from '../../crdt/bounded/bounded.js';
 import * as escrow from '../../crdt/bounded/escrow.js';
 import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import type { Engine } from '../../store/engine.js';
-import type { BoundedOptions } from '../../store/handles/bounded.js';
+import type { BoundedOptions } from '../../store/data-types/handles/bounded.js';
 import { errorCode } from '../declared-setting.js';
 import type { Random } from '../random.js';
 import { containerCell, lastOwnDot, type OnStore, type RecordedOp, type Scene, type Subject } from '../subject.js';

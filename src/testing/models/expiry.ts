@@ -10,7 +10,7 @@
 import { NEVER } from '../../base/expiry-time.js';
 import * as type from '../../crdt/scalars/expiry.js';
 import { isActorKind, NO_SLOT } from '../../crdt/memory/slots.js';
-import { NO_PARENT } from '../../store/cells/cells.js';
+import { NO_PARENT } from '../../store/replica/cells/cells.js';
 import type { Engine } from '../../store/engine.js';
 import { observedRemoveReference } from '../reference-type.js';
 import { lastOwnDot, type OnStore, type RecordedOp, type Subject } from '../subject.js';

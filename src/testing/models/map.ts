@@ -8,7 +8,7 @@
  * such a cell name.
  */
 import * as type from '../../crdt/containers/map.js';
-import type { MapHandle } from '../../store/handles/map.js';
+import type { MapHandle } from '../../store/data-types/handles/map.js';
 import type { Engine } from '../../store/engine.js';
 import { errorCode } from '../declared-setting.js';
 import { CheckFailed } from '../simulator/check-failed.js';
@@ -21,7 +21,7 @@ import { setSubject } from './set.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { register } from '../../crdt/register/register.js';
 import { headerOf, winnerOf } from '../../crdt/register/register-writes.js';
-import { NO_CELL } from '../../store/cells/cells.js';
+import { NO_CELL } from '../../store/replica/cells/cells.js';
 
 /** The model and test adapter (`Subject`) for each type that a field can have. */
 const FIELD_SUBJECTS: Readonly<Record<string, Subject<unknown>>> = {

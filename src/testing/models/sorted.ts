@@ -6,7 +6,7 @@
  * Example: `us` sets the score to 10 while `eu` increments it by 2. The score is 12.
  */
 import { spanOf } from '../../base/span.js';
-import { setScore } from '../../store/elements/element-writes.js';
+import { setScore } from '../../store/writes/elements/element-writes.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import * as type from '../../crdt/containers/sorted.js';
 import type { Engine } from '../../store/engine.js';

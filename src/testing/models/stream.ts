@@ -14,7 +14,7 @@ import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { idOfSortKey } from '../../crdt/containers/stream-id.js';
 import * as type from '../../crdt/containers/stream.js';
 import type { Engine } from '../../store/engine.js';
-import { METADATA_PREFIX } from '../../store/elements/stream-entries.js';
+import { METADATA_PREFIX } from '../../store/writes/elements/stream-entries.js';
 import { containerCell, type OnStore, type RecordedOp, type Scene, type Subject } from '../subject.js';
 import { INCONSISTENT_READS, isFull, liveElements } from './containers.js';
 import { elementSubject, REMOVAL, shownElements } from './list.js';

@@ -13,7 +13,7 @@
  */
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import * as windows from '../../crdt/window/window.js';
-import type { WindowOptions } from '../../store/handles/window.js';
+import type { WindowOptions } from '../../store/data-types/handles/window.js';
 import { checkedSetting } from '../declared-setting.js';
 import type { ReferenceType } from '../reference-type.js';
 import type { OnStore, Subject } from '../subject.js';

@@ -17,7 +17,7 @@ import type { Crdt } from '../../crdt/crdt.js';
 import { withGift, type Row, SIDES } from '../../crdt/bounded/escrow.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import type { DecodedFrame } from '../../store/frames/decoded-frame.js';
+import type { DecodedFrame } from '../../store/replica/frames/decoded-frame.js';
 import type { Break } from './break.js';
 import { EXCHANGE_BREAKS } from './exchange-breaks.js';
 import type { Process } from './process.js';

@@ -10,7 +10,7 @@ import type { Reader } from '../../base/bytes.js';
 import type { Crdt } from '../../crdt/crdt.js';
 import { BASE, CELL, NO_SLOT, Slots } from '../../crdt/memory/slots.js';
 import { typeOfTag } from '../../crdt/registry.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { readDefinitions } from '../../sync/wire/actor-numbers.js';
 
 /** The longest name of a cell that is read. */

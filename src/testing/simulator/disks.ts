@@ -11,7 +11,7 @@
  * Journal readers and writers come from `process.release`, the version of the code that the process runs.
  */
 import { finish } from '../../base/steps.js';
-import { refoldMaps } from '../../store/rows/refolding.js';
+import { refoldMaps } from '../../store/writes/elements/refolding.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { JournalWriter } from '../../sync/journal/journal-writer.js';
 

@@ -4,7 +4,7 @@
  */
 import { Reader } from '../../base/bytes.js';
 import type { Issuers } from '../../base/issuers.js';
-import type { Replica } from '../../store/replica.js';
+import type { Replica } from '../../store/replica/replica.js';
 import { DIGEST_KINDS } from '../../sync/scrub/digest-message.js';
 import * as wire from '../../sync/wire/message.js';
 import { readHello } from '../../sync/wire/handshake.js';

@@ -6,7 +6,7 @@
  * `from` is the first seed to try.
  */
 import { NO_SLOT } from '../../crdt/memory/slots.js';
-import { EXPIRED } from '../../store/cells/cells.js';
+import { EXPIRED } from '../../store/replica/cells/cells.js';
 import type { Break } from './break.js';
 import type { Process } from './process.js';
 

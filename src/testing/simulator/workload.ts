@@ -10,9 +10,9 @@
 import { NEVER } from '../../base/expiry-time.js';
 import type { TypeName } from '../../crdt/crdt.js';
 import { register } from '../../crdt/register/register.js';
-import { NO_PARENT } from '../../store/cells/cells.js';
+import { NO_PARENT } from '../../store/replica/cells/cells.js';
 import type { Engine } from '../../store/engine.js';
-import { INITIAL_RIGHTS } from '../../store/escrow/ownership-register.js';
+import { INITIAL_RIGHTS } from '../../store/writes/escrow/ownership-register.js';
 import * as expiries from '../../crdt/scalars/expiry.js';
 import { errorCode } from '../declared-setting.js';
 import { lastExpiryOp, REMOVE_EXPIRY } from '../models/expiry.js';
@@ -24,8 +24,8 @@ import type { Key, Plan } from './plan.js';
 import { EPOCH_MS, type Process } from './process.js';
 import { OBSERVED_SUMS, PROTOCOL } from '../../base/protocol-version.js';
 import { MARKS } from '../../store/writes/version-gate.js';
-import { EVICTION_RECORDS } from '../../store/escrow/evicted-nodes.js';
-import { RESERVED, reservedKey } from '../../store/reserved-names.js';
+import { EVICTION_RECORDS } from '../../store/writes/escrow/evicted-nodes.js';
+import { RESERVED, reservedKey } from '../../store/replica/reserved-names.js';
 
 /**
  * Nodes divide the quotas (*rights*) of new bounded counters by writing to a hidden register. The history needs an

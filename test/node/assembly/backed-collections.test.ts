@@ -13,7 +13,7 @@ import { DelayedLink, type MerganserNode, type NodeOptions } from '../../../src/
 import { BackedCollections } from '../../../src/objects/documents/backed-collections.js';
 import type { Objects } from '../../../src/objects/objects.js';
 import { Records } from '../../../src/objects/records/records.js';
-import { Collection } from '../../../src/store/collections/collection.js';
+import { Collection } from '../../../src/store/features/collections/collection.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { run } from '../../cli/run.js';
 import { never, plain, testFolder } from '../../objects/an-object-store.js';

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Digests } from '../../../src/node/cluster/digests.js';
 import { Engine } from '../../../src/store/engine.js';
-import { DigestRun } from '../../../src/store/digests/exact-digest.js';
+import { DigestRun } from '../../../src/store/replica/digests/exact-digest.js';
 
 it('a failed digest leaves no listener behind, and does not fail the next one', async () => {
   const store = new Engine({ node: 'a', incarnation: 1, clock: Date.now });

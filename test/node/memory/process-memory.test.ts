@@ -2,7 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { connectionBudget, defaultMaxMemory } from '../../../src/node/memory/budgets.js';
 import { ProcessMemory } from '../../../src/node/memory/process-memory.js';
 import { engineOf } from '../../../src/store/engine.js';
-import { Cells } from '../../../src/store/cells/cells.js';
+import { Cells } from '../../../src/store/replica/cells/cells.js';
 import { aNode } from '../nodes.js';
 
 it.each([256 << 20, 1 << 30, defaultMaxMemory()])(

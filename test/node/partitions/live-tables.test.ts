@@ -3,7 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { MergedValues } from '../../../src/client/partitions/merged-values.js';
 import type { UserState } from '../../../src/client/user-state.js';
 import { MerganserError } from '../../../src/base/error.js';
-import { Table } from '../../../src/store/totals/table.js';
+import { Table } from '../../../src/store/features/totals/table.js';
 import { eventsAt, nextOf } from '../frontends/rest/http.js';
 import { aClient, urlOf } from '../nodes.js';
 import { aHolder, settled } from './region.js';

@@ -2,7 +2,7 @@
 import { expect, vi } from 'vitest';
 import type { MerganserNode, NodeOptions } from '../../../src/node/index.js';
 import { partitionsOf } from '../../../src/node/partitions/partitioned-node.js';
-import type { Store } from '../../../src/store/store.js';
+import type { Store } from '../../../src/store/api/store.js';
 import { aNode } from '../nodes.js';
 
 /** Few partitions keep the tests fast. */

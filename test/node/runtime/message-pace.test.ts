@@ -3,7 +3,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import { describe, expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { MessagePace } from '../../../src/node/runtime/message-pace.js';
-import { Doc } from '../../../src/store/handles/doc.js';
+import { Doc } from '../../../src/store/data-types/handles/doc.js';
 import { aNode, atTheEnd, urlOf } from '../nodes.js';
 import { TimedLoop } from '../timed-loop.js';
 import { anEditor, textOf, until } from '../frontends/yjs/editors.js';

@@ -16,7 +16,7 @@ import { operationOf } from '../../../src/protocol/operation-codec.js';
 import { Engine } from '../../../src/store/engine.js';
 import { ManualTimers } from '../manual-timers.js';
 import { TurnQueue } from '../../../src/node/runtime/turn-queue.js';
-import { MAX_CHANGED_ELEMENTS } from '../../../src/store/changes/watch.js';
+import { MAX_CHANGED_ELEMENTS } from '../../../src/store/replica/changes/watch.js';
 
 const HOUR_MS = 3_600_000;
 

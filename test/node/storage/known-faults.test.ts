@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { enable, flag } from '../../../src/crdt/scalars/flag.js';
 import { registerType } from '../../../src/protocol/register-type.js';
-import { Handle } from '../../../src/store/handles/handle.js';
+import { Handle } from '../../../src/store/data-types/handles/handle.js';
 import { Folder } from '../../../src/node/storage/disk.js';
 import { encodeMark } from '../../../src/node/storage/sync-mark.js';
 import { Random } from '../../../src/testing/random.js';

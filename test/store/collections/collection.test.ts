@@ -1,11 +1,11 @@
 import { describe, expect, it, vi } from 'vitest';
 import { MerganserError } from '../../../src/base/error.js';
 import { finish, listAll, listInSteps } from '../../../src/base/steps.js';
-import type { AnyDocument, Collection, Entry } from '../../../src/store/collections/collection.js';
-import { Documents } from '../../../src/store/collections/documents.js';
-import { DocumentsByPlace } from '../../../src/store/collections/documents-by-place.js';
-import type { Query } from '../../../src/store/collections/query.js';
-import type { StandardSchema } from '../../../src/store/collections/schema.js';
+import type { AnyDocument, Collection, Entry } from '../../../src/store/features/collections/collection.js';
+import { Documents } from '../../../src/store/features/collections/documents.js';
+import { DocumentsByPlace } from '../../../src/store/features/collections/documents-by-place.js';
+import type { Query } from '../../../src/store/features/collections/query.js';
+import type { StandardSchema } from '../../../src/store/features/collections/schema.js';
 import type { Engine } from '../../../src/store/engine.js';
 import { code } from '../../error-code.js';
 import { Lab, type LabNode, pair } from '../../sync/lab.js';

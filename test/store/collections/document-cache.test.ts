@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Collection } from '../../../src/store/collections/collection.js';
+import type { Collection } from '../../../src/store/features/collections/collection.js';
 import { itAtSize } from '../../at-size.js';
 import { store } from '../a-store.js';
 

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { finish, listInSteps } from '../../../src/base/steps.js';
 import type { Value } from '../../../src/base/value.js';
-import type { Collection, Entry } from '../../../src/store/collections/collection.js';
-import { listIds } from '../../../src/store/collections/ids.js';
-import type { CollectionPolicy } from '../../../src/store/collections/policy.js';
-import { MAX_SKIPPED } from '../../../src/store/collections/skipped-documents.js';
-import { compareValues } from '../../../src/store/collections/value-order.js';
+import type { Collection, Entry } from '../../../src/store/features/collections/collection.js';
+import { listIds } from '../../../src/store/features/collections/ids.js';
+import type { CollectionPolicy } from '../../../src/store/features/collections/policy.js';
+import { MAX_SKIPPED } from '../../../src/store/features/collections/skipped-documents.js';
+import { compareValues } from '../../../src/store/features/collections/value-order.js';
 import { itAtSize } from '../../at-size.js';
 import { store } from '../a-store.js';
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { checkQuery, isMatch } from '../../../src/store/collections/query.js';
-import { RangeSet } from '../../../src/store/collections/range-set.js';
-import type { Range } from '../../../src/store/collections/value-index.js';
+import { checkQuery, isMatch } from '../../../src/store/features/collections/query.js';
+import { RangeSet } from '../../../src/store/features/collections/range-set.js';
+import type { Range } from '../../../src/store/features/collections/value-index.js';
 import { Random } from '../../../src/testing/random.js';
 
 const VALUES = [undefined, null, true, -5, 0, 3, 7.5, 12, '', 'a', 'ab', 'abc', 'b', 'ü', '𝄞', '\uffee', 'a𝄞'];

@@ -1,11 +1,11 @@
 /** How queries of large collections use their indexes. */
 import { describe, expect, it, vi } from 'vitest';
 import { finish, listAll } from '../../../src/base/steps.js';
-import type { AnyDocument, Collection, Entry } from '../../../src/store/collections/collection.js';
-import { DocumentsByPlace } from '../../../src/store/collections/documents-by-place.js';
-import { ListedCollection } from '../../../src/store/collections/listed-collections.js';
-import type { Query } from '../../../src/store/collections/query.js';
-import { MAX_SKIPPED } from '../../../src/store/collections/skipped-documents.js';
+import type { AnyDocument, Collection, Entry } from '../../../src/store/features/collections/collection.js';
+import { DocumentsByPlace } from '../../../src/store/features/collections/documents-by-place.js';
+import { ListedCollection } from '../../../src/store/features/collections/listed-collections.js';
+import type { Query } from '../../../src/store/features/collections/query.js';
+import { MAX_SKIPPED } from '../../../src/store/features/collections/skipped-documents.js';
 import { store } from '../a-store.js';
 
 function ids(entries: readonly Entry<unknown>[]): string[] {

@@ -1,7 +1,7 @@
 /** Queries of clients run in steps. These tests let other work happen between the steps. */
 import { describe, expect, it } from 'vitest';
 import { listInSteps, type Steps } from '../../../src/base/steps.js';
-import type { Collection } from '../../../src/store/collections/collection.js';
+import type { Collection } from '../../../src/store/features/collections/collection.js';
 import type { Engine } from '../../../src/store/engine.js';
 import { itAtSize } from '../../at-size.js';
 import { store } from '../a-store.js';

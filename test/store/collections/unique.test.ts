@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
-import { Catalog } from '../../../src/store/collections/catalog.js';
-import type { Collection } from '../../../src/store/collections/collection.js';
+import { Catalog } from '../../../src/store/features/collections/catalog.js';
+import type { Collection } from '../../../src/store/features/collections/collection.js';
 import { Engine } from '../../../src/store/engine.js';
 import { code } from '../../error-code.js';
 import { eventsAt, httpTo, nextOf } from '../../node/frontends/rest/http.js';

@@ -2,7 +2,7 @@ import { getHeapStatistics } from 'node:v8';
 import { expect, it } from 'vitest';
 import { toStorable } from '../../../src/base/value.js';
 import { fromJson, toJson } from '../../../src/base/json/json-value.js';
-import { parsedBytesOf } from '../../../src/store/export/parsed-size.js';
+import { parsedBytesOf } from '../../../src/store/api/export/parsed-size.js';
 
 const COUNT = 5000;
 

@@ -6,8 +6,8 @@ import { encodedValue, value } from '../../../src/crdt/register/register.js';
 import { Target } from '../../../src/node/service/target.js';
 import { Op } from '../../../src/protocol/methods.js';
 import { operationOf } from '../../../src/protocol/operation-codec.js';
-import { LIVE } from '../../../src/store/cells/cells.js';
-import { RESERVED } from '../../../src/store/reserved-names.js';
+import { LIVE } from '../../../src/store/replica/cells/cells.js';
+import { RESERVED } from '../../../src/store/replica/reserved-names.js';
 import { EPOCH_MS, Lab } from '../../sync/lab.js';
 
 /** By their stored codes. */

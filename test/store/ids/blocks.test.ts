@@ -6,8 +6,8 @@ import {
   receiptsIn,
   withReferences,
   writeReceipt,
-} from '../../../src/store/ids/duplicates/receipt-block.js';
-import { RECORD_PREFIX } from '../../../src/store/ids/duplicates/records.js';
+} from '../../../src/store/features/ids/duplicates/receipt-block.js';
+import { RECORD_PREFIX } from '../../../src/store/features/ids/duplicates/records.js';
 import { JournalReader } from '../../../src/sync/journal/journal-reader.js';
 import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';
 import { pair } from '../../sync/lab.js';

@@ -5,8 +5,8 @@
 import { describe, expect, it } from 'vitest';
 import { Node } from '../../../property-tests/histories/cluster.js';
 import { Reader } from '../../../src/base/bytes.js';
-import { KINDS } from '../../../src/store/ids/duplicates/record-kinds.js';
-import { RESERVED } from '../../../src/store/reserved-names.js';
+import { KINDS } from '../../../src/store/features/ids/duplicates/record-kinds.js';
+import { RESERVED } from '../../../src/store/replica/reserved-names.js';
 import { Lab } from '../../sync/lab.js';
 import { allRecords } from './all-records.js';
 import GOLDEN from './golden.json' with { type: 'json' };

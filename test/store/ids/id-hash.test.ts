@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { hashOfWrite } from '../../../src/store/ids/duplicates/id-hash.js';
+import { hashOfWrite } from '../../../src/store/writes/id-hash.js';
 
 it('the hash of an id keeps its bytes, because journals and backups store it', () => {
   const hash = hashOfWrite('acme', 'call-7', ['rate', 'calls', 'rate']);

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { spansIn, Trail } from '../../../src/store/ids/repairs/trail.js';
+import { spansIn, Trail } from '../../../src/store/features/ids/repairs/trail.js';
 
 const span = (first, last, from, to, hasMissed = false) => ({ first, last, from, to, hasMissed });
 

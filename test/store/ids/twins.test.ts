@@ -1,8 +1,8 @@
 /** Two executions of a write with an id are one write: once either version is gone, the other goes too. */
 import { describe, expect, it, vi } from 'vitest';
 import { map } from '../../../src/crdt/containers/map.js';
-import { NO_CELL } from '../../../src/store/cells/cells.js';
-import { Trail } from '../../../src/store/ids/repairs/trail.js';
+import { NO_CELL } from '../../../src/store/replica/cells/cells.js';
+import { Trail } from '../../../src/store/features/ids/repairs/trail.js';
 import { Lab } from '../../sync/lab.js';
 
 const PLACES = {

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { FIXED_ONE } from '../../../src/base/fixed-point.js';
-import { hashOf } from '../../../src/store/ids/duplicates/id-hash.js';
-import { IdTable } from '../../../src/store/ids/duplicates/id-table.js';
+import { hashOf } from '../../../src/store/writes/id-hash.js';
+import { IdTable } from '../../../src/store/features/ids/duplicates/id-table.js';
 import { JournalReader } from '../../../src/sync/journal/journal-reader.js';
 import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';
 import { code } from '../../error-code.js';

@@ -4,7 +4,7 @@ import { Reader, Writer } from '../../../src/base/bytes.js';
 import { Slots } from '../../../src/crdt/memory/slots.js';
 import { VersionVector } from '../../../src/crdt/version-vector.js';
 import { window } from '../../../src/crdt/window/window.js';
-import { canonical } from '../../../src/store/digests/repair-join.js';
+import { canonical } from '../../../src/store/replica/digests/repair-join.js';
 import { BulkSend } from '../../../src/sync/bulk/bulk-send.js';
 import { CellBitSet } from '../../../src/sync/wire/cell-bit-set.js';
 import { itAtSize } from '../../at-size.js';

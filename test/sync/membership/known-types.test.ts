@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import * as flags from '../../../src/crdt/scalars/flag.js';
 import { registerType } from '../../../src/protocol/register-type.js';
-import { Handle } from '../../../src/store/handles/handle.js';
+import { Handle } from '../../../src/store/data-types/handles/handle.js';
 import { Lab, type LabNode } from '../lab.js';
 
 const TAG = 64;

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { NO_CELL } from '../../../src/store/cells/cells.js';
+import { NO_CELL } from '../../../src/store/replica/cells/cells.js';
 import { CellNumbers } from '../../../src/sync/wire/cell-numbers.js';
 
 it('a look-up after a drop checks only its own entry', () => {

@@ -1,7 +1,7 @@
 /** Single writes outside transactions, to one type of key. Its value shows how often each of them counts. */
 import type { WriteOptions } from '../../../../src/client/call-options.js';
 import type { Database } from '../../../../src/client/index.js';
-import type { Store } from '../../../../src/store/store.js';
+import type { Store } from '../../../../src/store/api/store.js';
 import type { World } from '../../world.js';
 import { Custody } from '../custody.js';
 import { RECORDS, SECONDS } from './account.js';

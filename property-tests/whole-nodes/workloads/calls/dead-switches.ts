@@ -1,5 +1,5 @@
 /** Switches that die after their first call. Each call must end, however often nodes pause or start meanwhile. */
-import { LEASE_PREFIX } from '../../../../src/store/shares/leases.js';
+import { LEASE_PREFIX } from '../../../../src/store/data-types/shares/leases.js';
 import { Client, outcomeOf } from '../../clients.js';
 import { findOutside, type Workload } from '../workload.js';
 

@@ -1,7 +1,7 @@
 /** The places in which a call shows its state. Each event of the call overwrites or removes all of them. */
 import type { Database } from '../../../../src/client/index.js';
 import type { Transaction } from '../../../../src/client/transaction.js';
-import type { Store } from '../../../../src/store/store.js';
+import type { Store } from '../../../../src/store/api/store.js';
 import { TWO_DAYS_MS } from '../calls/account.js';
 
 export const STATES = ['ringing', 'answered', 'held', 'answered again', 'ended'] as const;

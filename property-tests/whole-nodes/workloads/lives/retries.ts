@@ -4,7 +4,7 @@
  */
 import { DEFAULT_ID_RETENTION_MS } from '../../../../src/base/limits.js';
 import type { Database } from '../../../../src/client/index.js';
-import type { Store } from '../../../../src/store/store.js';
+import type { Store } from '../../../../src/store/api/store.js';
 import { type Client, outcomeOf } from '../../clients.js';
 import { excuse } from '../../excuses.js';
 import type { World } from '../../world.js';

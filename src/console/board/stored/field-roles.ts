@@ -1,7 +1,7 @@
 /** Guesses from the names and the values of sampled documents what their fields mean to a manager. */
-import { DURATION } from '../../../store/totals/fields/reading.js';
-import { readAmount } from '../../../store/totals/fields/text-amounts.js';
-import { readTime } from '../../../store/totals/fields/text-times.js';
+import { DURATION } from '../../../store/features/totals/fields/reading.js';
+import { readAmount } from '../../../store/features/totals/fields/text-amounts.js';
+import { readTime } from '../../../store/features/totals/fields/text-times.js';
 import { CURRENCIES } from './figure-style.js';
 
 type Scalar = string | number | boolean;

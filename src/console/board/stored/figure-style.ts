@@ -1,7 +1,7 @@
 /** The unit and the thresholds of a figure on a stored board. */
 import { isPlainObject, wrongArgument } from '../../../base/argument.js';
 import { checkKnown } from '../../../base/known-options.js';
-import { readTime } from '../../../store/totals/fields/text-times.js';
+import { readTime } from '../../../store/features/totals/fields/text-times.js';
 
 /** In the unit that is shown: 80 for 80 %. */
 interface Threshold {

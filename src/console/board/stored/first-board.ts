@@ -1,6 +1,6 @@
 /** Proposes a board for a prefix or a collection, as a start for the editor. */
 import type { Collection, Database, Figure } from '../../../client/index.js';
-import { DURATION } from '../../../store/totals/fields/reading.js';
+import { DURATION } from '../../../store/features/totals/fields/reading.js';
 import { DAY_MS } from '../../../base/calendar.js';
 import { BoardLayout, type Item } from '../board-layout.js';
 import { MERGES } from '../folder.js';

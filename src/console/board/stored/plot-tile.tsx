@@ -1,7 +1,7 @@
 /** A tile that plots the series of windows, or a table by time. A line shows an earlier period on the same axes. */
 import type { ReactNode } from 'react';
 import { formatDuration, parseDuration } from '../../../base/units.js';
-import type { TotalsOptions } from '../../../store/totals/totals-request.js';
+import type { TotalsOptions } from '../../../store/features/totals/totals-request.js';
 import { count } from '../../format.js';
 import { useNodeTime } from '../cluster.js';
 import { type Bars, barsOf, Plot } from '../plot.js';

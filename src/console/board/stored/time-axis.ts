@@ -1,8 +1,8 @@
 /** Places the groups of a table by time on an axis. Its times are those of the total's zone, counted as if in UTC. */
 import { DAY_MS, offsetAt, type Span } from '../../../base/calendar.js';
-import { TIME_UNITS } from '../../../store/totals/fields/time-groups.js';
-import { Period } from '../../../store/totals/period.js';
-import type { TotalsOptions } from '../../../store/totals/totals-request.js';
+import { TIME_UNITS } from '../../../store/features/totals/fields/time-groups.js';
+import { Period } from '../../../store/features/totals/period.js';
+import type { TotalsOptions } from '../../../store/features/totals/totals-request.js';
 
 export const MAX_BARS = 10_000;
 

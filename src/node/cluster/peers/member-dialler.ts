@@ -6,7 +6,7 @@
  * Two nodes should not dial each other at the same time, because one of the two connections would have to be closed. So
  * the node with the smaller name dials at once, and the other one only if no connection appears.
  */
-import type { Frontier } from '../../../store/forgetting/frontier.js';
+import type { Frontier } from '../../../store/writes/forgetting/frontier.js';
 import { isDownFor } from '../../../sync/membership/member.js';
 import type { Membership } from '../../../sync/membership/membership.js';
 import { hasLeftOrWasEvicted } from '../../../sync/membership/member-table.js';

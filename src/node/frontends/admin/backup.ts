@@ -10,7 +10,7 @@ import { type Context, Hono, type MiddlewareHandler } from 'hono';
 import { MerganserError } from '../../../base/error.js';
 import type { AccessControl } from '../../access/access-control.js';
 import type { BackupSummary, RestoreOptions } from '../../storage/backup-summary.js';
-import type { ImportSummary } from '../../../store/export/key-import.js';
+import type { ImportSummary } from '../../../store/api/export/key-import.js';
 import type { ImportOptions } from '../../storage/export.js';
 import { realTimers } from '../../runtime/timers.js';
 import { limitPauses } from './download.js';

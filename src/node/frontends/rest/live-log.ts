@@ -5,7 +5,7 @@
 import type { Steps } from '../../../base/steps.js';
 import type { Operation } from '../../../protocol/operands.js';
 import type { Engine } from '../../../store/engine.js';
-import type { Log } from '../../../store/handles/log.js';
+import type { Log } from '../../../store/data-types/handles/log.js';
 import type { Target } from '../../service/target.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import type { LiveEvent, LiveSource } from './event-stream.js';

@@ -11,9 +11,9 @@ import { fromUtf8, utf8 } from '../../../base/text.js';
 import { MerganserError } from '../../../base/error.js';
 import type { Batches } from '../../../base/steps.js';
 import type { Value } from '../../../base/value.js';
-import type { AnyDocument, Entry } from '../../../store/collections/collection.js';
-import { checkOrder, sortKeyOf } from '../../../store/collections/sort-order.js';
-import { kindOf, orderedPart, UNORDERED } from '../../../store/collections/value-order.js';
+import type { AnyDocument, Entry } from '../../../store/features/collections/collection.js';
+import { checkOrder, sortKeyOf } from '../../../store/features/collections/sort-order.js';
+import { kindOf, orderedPart, UNORDERED } from '../../../store/features/collections/value-order.js';
 import type { HeaderList } from '../../http/whole-answer.js';
 
 export interface PageOptions {

@@ -1,7 +1,7 @@
 /**
  * Caches recent GET requests by URL, because many clients repeat the same requests. An entry holds the parsed command,
  * and for a document also the last answer. That answer is reused while the document has the same stamp: a hash that
- * changes with every write (store/collections/documents.ts). This skips building the JSON and the entity tag, which is
+ * changes with every write (store/features/collections/documents.ts). This skips building the JSON and the entity tag, which is
  * most of the work of a read.
  *
  * Cost: at most 8 MB, when 1,000 URLs and answers of 4,096 characters are remembered. A node shares this limit with its

@@ -1,5 +1,5 @@
 /**
- * An `Idempotency-Key` as the id of a write (store/ids). A request is known under several hashes (store/ids/duplicates/claims.ts):
+ * An `Idempotency-Key` as the id of a write (store/features/ids). A request is known under several hashes (store/features/ids/duplicates/claims.ts):
  *
  *   fingerprint   of the exact request, which gets the first reply. Release 0.6 knows only these
  *   operations    each method on a key, field or element, with the sign of its amount. Another request with the same
@@ -19,10 +19,10 @@ import {
   Group,
   isClaimedOutside,
   markOf,
-} from '../../../store/ids/duplicates/claims.js';
-import { hashOf } from '../../../store/ids/duplicates/id-hash.js';
-import type { Once } from '../../../store/ids/duplicates/once.js';
-import type { WriteName } from '../../../store/ids/duplicates/write-name.js';
+} from '../../../store/features/ids/duplicates/claims.js';
+import { hashOf } from '../../../store/writes/id-hash.js';
+import type { Once } from '../../../store/features/ids/duplicates/once.js';
+import type { WriteName } from '../../../store/features/ids/duplicates/write-name.js';
 import type { Permissions } from '../../access/permissions.js';
 import type { Address } from '../../http/address.js';
 import { addressedBy } from '../../service/addressed-places.js';

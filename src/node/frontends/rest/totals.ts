@@ -9,12 +9,12 @@ import {
   QUERY_OPTIONS,
   type TextForms,
   type TotalsOptions,
-} from '../../../store/totals/totals-request.js';
+} from '../../../store/features/totals/totals-request.js';
 import { type Address, refuseParameters, takeSwitch } from '../../http/address.js';
 import { collectionCommand, conditionsIn, consumeParameter, queryIn } from './collections.js';
 import { type Command, parameterOf } from './command.js';
 import { prometheusForm } from './totals-metrics.js';
-import { TEXT_FORMS } from '../../../store/totals/fields/reading.js';
+import { TEXT_FORMS } from '../../../store/features/totals/fields/reading.js';
 import { MAX_TOTAL_TOP } from '../../../base/limits.js';
 
 type Parameters = Address['parameters'];

@@ -49,7 +49,7 @@ import { totalLength } from '../../../protocol/pieces.js';
 import { encodeJson } from './json-answer.js';
 import { canBeTakenBack } from '../../service/write-kinds.js';
 import { SKIPPED } from '../../service/once.js';
-import type { WriteName } from '../../../store/ids/duplicates/write-name.js';
+import type { WriteName } from '../../../store/features/ids/duplicates/write-name.js';
 import { createdReply, DONE, replayed, type Reply } from './reply.js';
 import { type IdHeaders, RequestId, takesId } from './request-id.js';
 

@@ -6,7 +6,7 @@
  * A write that fails counts as done, and the session keeps its error until the client has received it.
  *
  * One node therefore never executes a write twice. After a failover, the new node may have an outdated `done`, and
- * execute a write again. The client marks such a repetition, which is taken back if the original arrives (store/ids).
+ * execute a write again. The client marks such a repetition, which is taken back if the original arrives (store/features/ids).
  * Its later overwrites and removals also replace what the new node lacks (session-order.ts).
  *
  * Example: the session has `done` 4, and the client sends the writes 3 to 6. The node answers 3 and 4 from the
@@ -28,7 +28,7 @@ import { describeValue } from '../../../base/argument.js';
 import type { ScopedId } from '../../../base/write-id.js';
 import { MerganserError } from '../../../base/error.js';
 import { isSteps, type Steps, LATER } from '../../../base/steps.js';
-import type { Counter } from '../../../store/handles/counter.js';
+import type { Counter } from '../../../store/data-types/handles/counter.js';
 import { WRITES_AWAITING_DISK } from '../../../protocol/answer.js';
 import { isShare, Op, DUPLICATE } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
@@ -40,7 +40,7 @@ import { canBeTakenBack, kindOfWrite, mayOverwrite } from '../../service/write-k
 import { declaresExistingPolicy, takeDocument } from '../../service/collections.js';
 import { performWrite } from '../../service/operations.js';
 import { performOnce, performTransaction } from '../../service/transactions.js';
-import type { WriteName } from '../../../store/ids/duplicates/write-name.js';
+import type { WriteName } from '../../../store/features/ids/duplicates/write-name.js';
 import { RefusedPolicies } from './refused-policies.js';
 import type { RequestConnection } from './request-connection.js';
 import { type ClientSession, describeCode } from '../../service/session.js';

@@ -29,10 +29,10 @@
  */
 import { MerganserError } from '../../../base/error.js';
 import type { Steps } from '../../../base/steps.js';
-import type { PresenceShare } from '../../../store/handles/presence-share.js';
-import type { Member, Presence } from '../../../store/handles/presence.js';
+import type { PresenceShare } from '../../../store/data-types/handles/presence-share.js';
+import type { Member, Presence } from '../../../store/data-types/handles/presence.js';
 import type { Engine } from '../../../store/engine.js';
-import { RESERVED } from '../../../store/reserved-names.js';
+import { RESERVED } from '../../../store/replica/reserved-names.js';
 import type { Timers } from '../../runtime/timers.js';
 import { type ClientState, decodeStatesInSteps, encodeStates, isPauseAfter, REMOVED } from './awareness-codec.js';
 

@@ -14,7 +14,7 @@ import {
   mergeExplanations,
   mergeKeys,
 } from '../../../protocol/partitions/merge.js';
-import type { AnyDocument, Entry } from '../../../store/collections/collection.js';
+import type { AnyDocument, Entry } from '../../../store/features/collections/collection.js';
 import { stringify } from '../../../base/json/json-text.js';
 import type { Address } from '../../http/address.js';
 import { withNextPage } from '../../frontends/rest/pages.js';
@@ -28,7 +28,7 @@ import type { Forwarder } from './forwarder.js';
 import type { ChangePage } from '../../../protocol/changes.js';
 import { mergeChangePages, splitCursor } from '../../../protocol/partitions/compound-cursor.js';
 import { totalsMerger } from '../../../protocol/partitions/merge-totals.js';
-import type { PartialTotals } from '../../../store/totals/tally.js';
+import type { PartialTotals } from '../../../store/features/totals/tally.js';
 import { readTotals } from '../../frontends/rest/totals.js';
 import { REPLAYED_HEADER } from '../../frontends/rest/reply.js';
 

@@ -16,7 +16,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { assert } from '../../../base/assert.js';
 import type { VersionVector } from '../../../crdt/version-vector.js';
-import { RESERVED } from '../../../store/reserved-names.js';
+import { RESERVED } from '../../../store/replica/reserved-names.js';
 import type { Member } from '../../../sync/membership/member.js';
 import type { MapNode } from '../../../sync/partitions/partition-map.js';
 import type { Partitions } from '../partitions.js';

@@ -10,10 +10,10 @@
  */
 import { MerganserError } from '../../../base/error.js';
 import type { Engine } from '../../../store/engine.js';
-import { GaugeShare } from '../../../store/handles/gauge.js';
-import { PresenceShare } from '../../../store/handles/presence-share.js';
-import { RESERVED } from '../../../store/reserved-names.js';
-import { ownShares } from '../../../store/shares/own-shares.js';
+import { GaugeShare } from '../../../store/data-types/handles/gauge.js';
+import { PresenceShare } from '../../../store/data-types/handles/presence-share.js';
+import { RESERVED } from '../../../store/replica/reserved-names.js';
+import { ownShares } from '../../../store/data-types/shares/own-shares.js';
 import type { PartitionMap } from '../../../sync/partitions/partition-map.js';
 import type { Shares } from '../../service/shares.js';
 import type { NodeParts } from '../../assembly/node-parts.js';

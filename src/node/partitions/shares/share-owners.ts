@@ -3,7 +3,7 @@
  * program for one key. Its node lists it in a presence of the cluster store, which it can change without any copy.
  */
 import type { Engine } from '../../../store/engine.js';
-import { RESERVED } from '../../../store/reserved-names.js';
+import { RESERVED } from '../../../store/replica/reserved-names.js';
 
 const OWNERS = RESERVED.shareOwners.prefix;
 

@@ -1,10 +1,10 @@
 /** The share with which one copy stands in for the owners of a kept share (kept-shares.ts). */
 import { isPlainObject } from '../../../base/argument.js';
 import type { Engine } from '../../../store/engine.js';
-import type { GaugeShare } from '../../../store/handles/gauge.js';
-import { noteCommonShare } from '../../../store/handles/moved-shares.js';
-import { Presence } from '../../../store/handles/presence.js';
-import type { PresenceShare } from '../../../store/handles/presence-share.js';
+import type { GaugeShare } from '../../../store/data-types/handles/gauge.js';
+import { noteCommonShare } from '../../../store/data-types/handles/moved-shares.js';
+import { Presence } from '../../../store/data-types/handles/presence.js';
+import type { PresenceShare } from '../../../store/data-types/handles/presence-share.js';
 import type { Origin } from './share-owners.js';
 
 /** Amounts of a gauge, or one member of a presence with the amount 1. */

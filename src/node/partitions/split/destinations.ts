@@ -6,10 +6,10 @@
  */
 import { assert } from '../../../base/assert.js';
 import { partitionOfKey } from '../../../base/hash-slot.js';
-import { isReservedName } from '../../../store/cells/cells.js';
+import { isReservedName } from '../../../store/replica/cells/cells.js';
 import type { Engine } from '../../../store/engine.js';
 import { partitionsOfCollection } from '../../../protocol/partitions/scope.js';
-import { reservedKey, rowOfReserved } from '../../../store/reserved-names.js';
+import { reservedKey, rowOfReserved } from '../../../store/replica/reserved-names.js';
 
 export const CLUSTER_STORE = -1;
 

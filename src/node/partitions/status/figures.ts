@@ -5,7 +5,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isPlainObject } from '../../../base/argument.js';
-import { RESERVED } from '../../../store/reserved-names.js';
+import { RESERVED } from '../../../store/replica/reserved-names.js';
 import { hasLeftOrWasEvicted } from '../../../sync/membership/member-table.js';
 import type { Copy } from '../copy.js';
 import type { Partitions } from '../partitions.js';

@@ -7,9 +7,9 @@
  */
 import { MerganserError } from '../../../base/error.js';
 import { utf8 } from '../../../base/text.js';
-import type { PlainKey } from '../../../store/export/key-format.js';
-import type { ImportSummary } from '../../../store/export/key-import.js';
-import { makeRoomForJson } from '../../../store/export/parsed-size.js';
+import type { PlainKey } from '../../../store/data-types/formats/key-format.js';
+import type { ImportSummary } from '../../../store/api/export/key-import.js';
+import { makeRoomForJson } from '../../../store/api/export/parsed-size.js';
 import { errorAtLine, ImportMemory, type ImportOptions, parseLine } from '../../storage/export.js';
 import { linesIn } from '../../storage/lines.js';
 import type { Partitions } from '../partitions.js';

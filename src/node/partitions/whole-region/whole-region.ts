@@ -4,9 +4,9 @@
  */
 import { type BackingRequest, documentKey, documentPrefix } from '../../../base/collection-name.js';
 import { hasHashTag } from '../../../base/hash-slot.js';
-import type { ExactDigest } from '../../../store/digests/exact-digest.js';
+import type { ExactDigest } from '../../../store/replica/digests/exact-digest.js';
 import { fromJson } from '../../../base/json/json-value.js';
-import type { ImportSummary } from '../../../store/export/key-import.js';
+import type { ImportSummary } from '../../../store/api/export/key-import.js';
 import type { CollectionBacking } from '../../assembly/collection-backing.js';
 import type { BackupSummary, RestoreOptions } from '../../storage/backup-summary.js';
 import { DownloadLimit } from '../../storage/download-limit.js';

@@ -1,6 +1,6 @@
 /** A command takes effect at one moment, and a read shows one moment. */
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import type { Store } from '../../../../src/store/store.js';
+import type { Store } from '../../../../src/store/api/store.js';
 import { betweenTurns } from '../../between-turns.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { RawClient, type Reply } from './raw-client.js';

@@ -1,8 +1,8 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { markOf } from '../../../../src/base/databases.js';
 import type { MerganserNode } from '../../../../src/node/index.js';
-import { Cells } from '../../../../src/store/cells/cells.js';
-import { KeyOrder } from '../../../../src/store/indexes/key-order.js';
+import { Cells } from '../../../../src/store/replica/cells/cells.js';
+import { KeyOrder } from '../../../../src/store/replica/indexes/key-order.js';
 import { itAtSize } from '../../../at-size.js';
 import { aCluster, aNode, urlOf } from '../../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';

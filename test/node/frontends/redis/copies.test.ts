@@ -3,7 +3,7 @@ import { beforeEach, expect, it } from 'vitest';
 import { markOf } from '../../../../src/base/databases.js';
 import { finish } from '../../../../src/base/steps.js';
 import { engineOf } from '../../../../src/store/engine.js';
-import type { Store } from '../../../../src/store/store.js';
+import type { Store } from '../../../../src/store/api/store.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { RawClient, type Reply } from './raw-client.js';
 

@@ -2,10 +2,10 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { EncodedValue } from '../../../../src/base/encoded-value.js';
 import { scoreOf } from '../../../../src/node/frontends/redis/containers/geography.js';
-import { Cells } from '../../../../src/store/cells/cells.js';
+import { Cells } from '../../../../src/store/replica/cells/cells.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { RawClient } from './raw-client.js';
-import { Elements } from '../../../../src/store/elements/elements.js';
+import { Elements } from '../../../../src/store/writes/elements/elements.js';
 
 const SIZE = 2000;
 

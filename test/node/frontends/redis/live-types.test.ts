@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import { expect, it, vi } from 'vitest';
 import { createNode, type MerganserNode } from '../../../../src/node/index.js';
 import { engineOf } from '../../../../src/store/engine.js';
-import { Bounded } from '../../../../src/store/handles/bounded.js';
+import { Bounded } from '../../../../src/store/data-types/handles/bounded.js';
 import { httpTo } from '../rest/http.js';
 import { aNode, atTheEnd, urlOf } from '../../nodes.js';
 import { RawClient, type Reply } from './raw-client.js';

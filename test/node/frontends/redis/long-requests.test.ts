@@ -3,7 +3,7 @@ import type { MerganserNode } from '../../../../src/node/index.js';
 import { Reader } from '../../../../src/base/bytes.js';
 import { TurnShare } from '../../../../src/node/runtime/turn-share.js';
 import { WaitingClients } from '../../../../src/node/frontends/redis/connections/waiting-clients.js';
-import { Containers } from '../../../../src/store/indexes/containers.js';
+import { Containers } from '../../../../src/store/replica/indexes/containers.js';
 import { engineOf } from '../../../../src/store/engine.js';
 import { aClosedNode, aToken } from '../../access/credentials.js';
 import { aNode, urlOf } from '../../nodes.js';

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Output, Outputs } from '../../../../src/node/frontends/redis/connections/output.js';
-import { Prefetcher } from '../../../../src/store/cells/prefetcher.js';
+import { Prefetcher } from '../../../../src/store/replica/cells/prefetcher.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
 

@@ -19,7 +19,7 @@ import { MessageOutbox } from '../../../../src/node/frontends/redis/pubsub/messa
 import { ReplyWriter } from '../../../../src/node/frontends/redis/resp/reply-writer.js';
 import { realTimers } from '../../../../src/node/runtime/timers.js';
 import { Engine, engineOf } from '../../../../src/store/engine.js';
-import type { Log } from '../../../../src/store/handles/log.js';
+import type { Log } from '../../../../src/store/data-types/handles/log.js';
 import { Random } from '../../../../src/testing/random.js';
 import { itAtSize } from '../../../at-size.js';
 import { store } from '../../../store/a-store.js';

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { MerganserNode } from '../../../../src/node/index.js';
-import { StreamGroup } from '../../../../src/store/handles/stream-group.js';
+import { StreamGroup } from '../../../../src/store/data-types/handles/stream-group.js';
 import { itAtSize } from '../../../at-size.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';

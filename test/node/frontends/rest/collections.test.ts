@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WriteRequest } from '../../../../src/node/frontends/rest/write-request.js';
 import type { MerganserNode } from '../../../../src/node/index.js';
-import { Collection } from '../../../../src/store/collections/collection.js';
+import { Collection } from '../../../../src/store/features/collections/collection.js';
 import { itAtSize } from '../../../at-size.js';
 import { aClosedNode, aToken } from '../../access/credentials.js';
 import { aNode, urlOf } from '../../nodes.js';

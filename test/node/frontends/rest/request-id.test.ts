@@ -1,7 +1,7 @@
 /** An Idempotency-Key is the id of a write, as in the SDK and for Redis. */
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { hashOf, hashOfWrite } from '../../../../src/store/ids/duplicates/id-hash.js';
+import { hashOf, hashOfWrite } from '../../../../src/store/writes/id-hash.js';
 import { aClient, aNode, urlOf } from '../../nodes.js';
 import { aRegion } from '../../partitions/region.js';
 import { RawClient } from '../redis/raw-client.js';

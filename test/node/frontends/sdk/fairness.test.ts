@@ -9,7 +9,7 @@ import { TurnQueue } from '../../../../src/node/runtime/turn-queue.js';
 import { Op } from '../../../../src/protocol/methods.js';
 import type { Operation } from '../../../../src/protocol/operands.js';
 import { type Engine, engineOf } from '../../../../src/store/engine.js';
-import { Register } from '../../../../src/store/handles/register.js';
+import { Register } from '../../../../src/store/data-types/handles/register.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../../nodes.js';
 import { operation, RawClient } from '../../raw-client.js';
 import { RawClient as RedisClient } from '../redis/raw-client.js';

@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import * as Y from 'yjs';
 import type { WebSocket } from 'ws';
 import { Editor as Connection } from '../../../../src/node/frontends/yjs/editor.js';
-import { Doc } from '../../../../src/store/handles/doc.js';
+import { Doc } from '../../../../src/store/data-types/handles/doc.js';
 import { aCluster, aNode, urlOf } from '../../nodes.js';
 import { anEditor, type Editor, textOf, until } from './editors.js';
 

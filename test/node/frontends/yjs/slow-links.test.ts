@@ -5,7 +5,7 @@ import { WebSocket } from 'ws';
 import * as Y from 'yjs';
 import { LATER } from '../../../../src/base/steps.js';
 import { Editor } from '../../../../src/node/frontends/yjs/editor.js';
-import { Doc } from '../../../../src/store/handles/doc.js';
+import { Doc } from '../../../../src/store/data-types/handles/doc.js';
 import { aNode, atTheEnd, urlOf } from '../../nodes.js';
 import { anEditor, textOf, until } from './editors.js';
 

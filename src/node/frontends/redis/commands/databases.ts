@@ -8,7 +8,7 @@
  * docs/build/redis.md about concurrent use in two regions.
  */
 import { databaseOf, DATABASES, markOf } from '../../../../base/databases.js';
-import { dataTypeOf } from '../../../../store/data-type.js';
+import { dataTypeOf } from '../../../../store/data-types/data-type.js';
 import type { Engine } from '../../../../store/engine.js';
 import { type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { moveKey, sourceOf } from '../keys/copy-key.js';

@@ -6,7 +6,7 @@
  *
  * Cost of a search: proportional to the members in and near its area.
  */
-import type { Scored, Sorted } from '../../../../store/handles/sorted.js';
+import type { Scored, Sorted } from '../../../../store/data-types/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../execution/command.js';
 import {
   distance,
@@ -25,7 +25,7 @@ import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
 import { replaceMembers } from './sorted-sets.js';
 import { sorted as sortedType } from '../../../../crdt/containers/sorted.js';
-import { setScore } from '../../../../store/elements/element-writes.js';
+import { setScore } from '../../../../store/writes/elements/element-writes.js';
 import { spanOf } from '../../../../base/span.js';
 
 const ADD_OPTIONS = ['nx', 'xx', 'ch'];

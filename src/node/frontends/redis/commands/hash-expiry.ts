@@ -2,7 +2,7 @@
 import { checkElement } from '../../../../base/element.js';
 import { FIELD_EXPIRY } from '../../../../base/protocol-version.js';
 import type { Engine } from '../../../../store/engine.js';
-import type { MapHandle } from '../../../../store/handles/map.js';
+import type { MapHandle } from '../../../../store/data-types/handles/map.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { AT_MILLISECOND, AT_SECOND, MILLISECONDS, SECONDS, type TimeUnit, UNITS } from '../keys/expiry-options.js';
 import { checkType } from '../keys/types.js';

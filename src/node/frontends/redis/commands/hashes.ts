@@ -5,7 +5,7 @@
 import type { ExpiryOptions } from '../../../../base/expiry-time.js';
 import { map as mapType } from '../../../../crdt/containers/map.js';
 import type { Engine } from '../../../../store/engine.js';
-import { MapHandle } from '../../../../store/handles/map.js';
+import { MapHandle } from '../../../../store/data-types/handles/map.js';
 import { atLeast, type Command, type Commands, ONE_KEY, type Context } from '../execution/command.js';
 import { checkNames } from '../execution/request-keys.js';
 import { RedisError } from '../resp/redis-error.js';
@@ -15,10 +15,10 @@ import { replyPage, scanElements, scanOptions } from '../keys/scan.js';
 import { checkValues, storedValueOf, type Text, textOf } from '../strings/stored-text.js';
 import { addFloat, addTo, BOTH_COUNT, type StoredNumber, textOfCount } from '../strings/increments.js';
 import { checkType } from '../keys/types.js';
-import type { Elements } from '../../../../store/elements/elements.js';
+import type { Elements } from '../../../../store/writes/elements/elements.js';
 import { commandsOn, currentText, removeNamed, replyName, replyValue } from '../containers/elements.js';
-import { forReading, isRow } from '../../../../store/rows/row-elements.js';
-import { incrementPlainField, setInRow, setPlainField } from '../../../../store/elements/element-writes.js';
+import { forReading, isRow } from '../../../../store/writes/elements/row-elements.js';
+import { incrementPlainField, setInRow, setPlainField } from '../../../../store/writes/elements/element-writes.js';
 import type { Span } from '../../../../base/span.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 

@@ -5,7 +5,7 @@
  */
 import { JointEstimate } from '../../../../crdt/sketches/unique.js';
 import { bytesIn } from '../../../../base/json/json-value.js';
-import type { PlainKey } from '../../../../store/export/key-format.js';
+import type { PlainKey } from '../../../../store/data-types/formats/key-format.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { checkNames } from '../execution/request-keys.js';
 import { wrongType } from '../resp/redis-error.js';

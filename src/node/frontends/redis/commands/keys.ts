@@ -25,7 +25,7 @@ import { bytesOfName } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { checkKeys } from '../execution/request-keys.js';
-import { HASHES } from '../../../../store/indexes/key-index.js';
+import { HASHES } from '../../../../store/replica/indexes/key-index.js';
 import { FIRST_PAGE, NO_CURSOR, type Page, replyPage, scanKeys, scanOptions } from '../keys/scan.js';
 import { redisTypeOf } from '../keys/types.js';
 

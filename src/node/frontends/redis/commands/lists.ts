@@ -16,9 +16,9 @@ import type { Request } from '../resp/request.js';
 import { checkValues, storedValueOf } from '../strings/stored-text.js';
 import { list as listType } from '../../../../crdt/containers/list.js';
 import { toStorable } from '../../../../base/value.js';
-import type { Elements } from '../../../../store/elements/elements.js';
+import type { Elements } from '../../../../store/writes/elements/elements.js';
 import { commandsOn, currentText, replyValue } from '../containers/elements.js';
-import { pushItem, putItem, removeCurrent, removeRange } from '../../../../store/elements/element-writes.js';
+import { pushItem, putItem, removeCurrent, removeRange } from '../../../../store/writes/elements/element-writes.js';
 import { compareSpans, decodeSpan, type Span } from '../../../../base/span.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 

@@ -1,8 +1,8 @@
 /** MEMORY STATS and MEMORY USAGE, which tools use to find large keys. */
-import { dataTypeOf } from '../../../../store/data-type.js';
+import { dataTypeOf } from '../../../../store/data-types/data-type.js';
 import type { TypeName } from '../../../../crdt/crdt.js';
 import type { Engine } from '../../../../store/engine.js';
-import { ContainerHandle } from '../../../../store/handles/container.js';
+import { ContainerHandle } from '../../../../store/data-types/handles/container.js';
 import { atLeast, type Commands, type Context, KEY_OF_SUBCOMMAND, withSubcommands } from '../execution/command.js';
 import { sumOver } from '../keys/keyspace.js';
 import { syntaxError } from '../resp/redis-error.js';
@@ -10,7 +10,7 @@ import { FIRST_PAGE, scanElements } from '../keys/scan.js';
 import { textOf } from '../strings/stored-text.js';
 import { isString } from '../strings/strings.js';
 
-/** The fixed memory of each key or element (store/cells/cells.ts). */
+/** The fixed memory of each key or element (store/replica/cells/cells.ts). */
 const CELL_BYTES = 64;
 /** MEMORY USAGE measures this many elements by default, and assumes the same average size for the others. */
 const DEFAULT_SAMPLES = 5;

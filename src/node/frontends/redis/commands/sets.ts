@@ -21,9 +21,9 @@ import type { Request } from '../resp/request.js';
 import { replyPage, scanElements, scanOptions } from '../keys/scan.js';
 import { difference, type Input, inputOfSet, intersection } from '../containers/set-algebra.js';
 import { checkType } from '../keys/types.js';
-import type { Elements } from '../../../../store/elements/elements.js';
+import type { Elements } from '../../../../store/writes/elements/elements.js';
 import { commandsOn, removeNamed, replyName } from '../containers/elements.js';
-import { addElement, removeCurrent } from '../../../../store/elements/element-writes.js';
+import { addElement, removeCurrent } from '../../../../store/writes/elements/element-writes.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 
 const ADD_WINS_NOTE = 'an addition wins over a removal';

@@ -4,8 +4,8 @@ import { bytesOfName } from '../keys/names.js';
 import { beginPopped, blockingMultiPop, blockingPop, multiPop, popCount, type Popping } from '../containers/pops.js';
 import { beginMembers, type Layout, replySelected } from '../containers/sorted-replies.js';
 import { sorted as sortedType } from '../../../../crdt/containers/sorted.js';
-import type { Elements } from '../../../../store/elements/elements.js';
-import { removeRange } from '../../../../store/elements/element-writes.js';
+import type { Elements } from '../../../../store/writes/elements/elements.js';
+import { removeRange } from '../../../../store/writes/elements/element-writes.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 
 /** The end from which a command pops: the lowest or the highest scores. */

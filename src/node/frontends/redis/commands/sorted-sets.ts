@@ -6,7 +6,7 @@
  * [1, 3), which are the members b and c.
  */
 import { sorted as sortedType } from '../../../../crdt/containers/sorted.js';
-import type { Scored } from '../../../../store/handles/sorted.js';
+import type { Scored } from '../../../../store/data-types/handles/sorted.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../execution/command.js';
 import { storeItems } from '../execution/full-memory.js';
 import { randomItems } from '../containers/random-items.js';
@@ -19,9 +19,9 @@ import { replyPage, scanElements, scanOptions } from '../keys/scan.js';
 import { type RangeOptions, rangeOptions, ranksIn, type Selection, selectRanks } from '../containers/sorted-ranges.js';
 import { replyScore, beginMembers, layoutFor, replySelected } from '../containers/sorted-replies.js';
 import { SORTED_SET_POPS } from './sorted-set-pops.js';
-import type { Elements } from '../../../../store/elements/elements.js';
+import type { Elements } from '../../../../store/writes/elements/elements.js';
 import { commandsOn, removeNamed } from '../containers/elements.js';
-import { removeRange, setScore } from '../../../../store/elements/element-writes.js';
+import { removeRange, setScore } from '../../../../store/writes/elements/element-writes.js';
 import { decodeSpan, type Span, spanOf } from '../../../../base/span.js';
 
 /** Whether a command counts and lists members from the lowest score, or from the highest. */

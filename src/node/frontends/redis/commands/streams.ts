@@ -13,8 +13,8 @@
  *   mergeNote   text for docs/build/redis.md: the outcome if two regions run the command concurrently
  */
 import { FIRST_ID, isAfter, isNumber, nextId } from '../../../../crdt/containers/stream-id.js';
-import type { StreamEntry } from '../../../../store/handles/stream-cells.js';
-import type { Stream } from '../../../../store/handles/stream.js';
+import type { StreamEntry } from '../../../../store/data-types/handles/stream-cells.js';
+import type { Stream } from '../../../../store/data-types/handles/stream.js';
 import {
   atLeast,
   type Blocked,
@@ -38,9 +38,9 @@ import {
   largestIdOf,
   rankOfId,
   removeOldest,
-} from '../../../../store/elements/stream-entries.js';
+} from '../../../../store/writes/elements/stream-entries.js';
 import { stream as streamType } from '../../../../crdt/containers/stream.js';
-import type { Elements } from '../../../../store/elements/elements.js';
+import type { Elements } from '../../../../store/writes/elements/elements.js';
 
 const REMOVAL_NOTE = 'removes the entries that have arrived in this region; concurrent ones survive';
 const NO_LARGER_ID = 'ERR The stream has exhausted the last possible ID, unable to add more items';

@@ -1,15 +1,15 @@
 /** What the commands for all containers share: they open a key, and copy names and values from it into the reply. */
 import { ESCAPE_LEAD } from '../../../../base/escaped-bytes.js';
 import { decodeSpan, type Span, spanOf } from '../../../../base/span.js';
-import { removeCurrent } from '../../../../store/elements/element-writes.js';
-import type { Elements } from '../../../../store/elements/elements.js';
+import { removeCurrent } from '../../../../store/writes/elements/element-writes.js';
+import type { Elements } from '../../../../store/writes/elements/elements.js';
 import { type Command, type Context, ONE_KEY } from '../execution/command.js';
 import { checkNames } from '../execution/request-keys.js';
 import { bytesOfName } from '../keys/names.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
 import { type Text, textOf } from '../strings/stored-text.js';
-import { forReading } from '../../../../store/rows/row-elements.js';
+import { forReading } from '../../../../store/writes/elements/row-elements.js';
 
 type Run = (elements: Elements, request: Request, context: Context) => void;
 

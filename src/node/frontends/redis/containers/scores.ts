@@ -3,8 +3,8 @@ import { type Bound, MAX_SCORE } from '../../../../crdt/containers/sorted.js';
 import type { Engine } from '../../../../store/engine.js';
 import { RedisError } from '../resp/redis-error.js';
 import { BEST_SCORES, LARGE_ITEMS } from '../../../../base/protocol-version.js';
-import type { Elements } from '../../../../store/elements/elements.js';
-import { incrementScore } from '../../../../store/elements/element-writes.js';
+import type { Elements } from '../../../../store/writes/elements/elements.js';
+import { incrementScore } from '../../../../store/writes/elements/element-writes.js';
 import type { Span } from '../../../../base/span.js';
 
 /** Adds to the score of a member, and returns the sum. Errors: ERR if that is not a valid score. */

@@ -5,8 +5,8 @@
  *
  * Cost: the number of inputs times the members of the smallest (intersection), or at most of the first (difference).
  */
-import type { SetHandle } from '../../../../store/handles/set.js';
-import type { Scored, Sorted } from '../../../../store/handles/sorted.js';
+import type { SetHandle } from '../../../../store/data-types/handles/set.js';
+import type { Scored, Sorted } from '../../../../store/data-types/handles/sorted.js';
 
 /** Member → its score. */
 export type Scores = ReadonlyMap<string, number>;

@@ -4,7 +4,7 @@
  */
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import { floatIn, type Request } from '../resp/request.js';
-import type { Elements } from '../../../../store/elements/elements.js';
+import type { Elements } from '../../../../store/writes/elements/elements.js';
 import { unescapedName } from './elements.js';
 import { compareSpans, spanOf } from '../../../../base/span.js';
 

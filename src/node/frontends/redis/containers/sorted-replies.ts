@@ -1,9 +1,9 @@
 /**
  * Writes the members and scores of a sorted set into replies.
  */
-import type { Scored } from '../../../../store/handles/sorted.js';
+import type { Scored } from '../../../../store/data-types/handles/sorted.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
-import type { Elements } from '../../../../store/elements/elements.js';
+import type { Elements } from '../../../../store/writes/elements/elements.js';
 import { replyName } from './elements.js';
 import { type Span, spanOf } from '../../../../base/span.js';
 

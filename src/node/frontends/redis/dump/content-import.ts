@@ -1,6 +1,6 @@
 /**
  * For RESTORE: converts `Content`, a value as Redis knows it (payload.ts), to `PlainKey`, the JSON that the store
- * imports (store/export/key-format.ts). `storedName` and `storedValueOf` convert the bytes of Redis.
+ * imports (store/data-types/formats/key-format.ts). `storedName` and `storedValueOf` convert the bytes of Redis.
  *
  * Example: the hash with the field `a` and the value `x` is imported as a map with `{ a: { register: 'x' } }`.
  */
@@ -10,7 +10,7 @@ import { checkSize } from '../../../../base/value.js';
 import { FIRST_ID } from '../../../../crdt/containers/stream-id.js';
 import { encodeRegisters } from '../../../../crdt/sketches/unique.js';
 import { toJson } from '../../../../base/json/json-value.js';
-import type { PlainKey } from '../../../../store/export/key-format.js';
+import type { PlainKey } from '../../../../store/data-types/formats/key-format.js';
 import { nameOf } from '../keys/names.js';
 import { storedValueOf } from '../strings/stored-text.js';
 import { valueOfFields } from '../streams/stream-entries.js';
@@ -18,7 +18,7 @@ import { registersIn } from './hyperloglog-string.js';
 import type { Content } from './payload.js';
 import type { CountMemory } from './payload-reader.js';
 import type { StreamContent } from './stream-payload.js';
-import { exportedScore } from '../../../../store/export/formats.js';
+import { exportedScore } from '../../../../store/data-types/formats/formats.js';
 
 /** Type in Redis → type in the store. */
 const STORED_TYPES = { list: 'list', set: 'set', stream: 'stream', hash: 'map', zset: 'sorted' } as const;

@@ -6,8 +6,8 @@
  */
 import { decodeRegisters } from '../../../../crdt/sketches/unique.js';
 import { bytesIn } from '../../../../base/json/json-value.js';
-import type { PendingEntry, StreamGroup } from '../../../../store/handles/stream-group.js';
-import type { Stream } from '../../../../store/handles/stream.js';
+import type { PendingEntry, StreamGroup } from '../../../../store/data-types/handles/stream-group.js';
+import type { Stream } from '../../../../store/data-types/handles/stream.js';
 import type { Context } from '../execution/command.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError } from '../resp/redis-error.js';

@@ -16,7 +16,7 @@
  *     },
  *   }
  *
- * A command runs without a pause, and the clock stands still meanwhile (store/writes/moment.ts). Checklist:
+ * A command runs without a pause, and the clock stands still meanwhile (store/replica/moment.ts). Checklist:
  *
  *   - Check all arguments before the first write, because nothing undoes a write after an exception. The reply is
  *     undone, so if writing it can fail, write the reply before the data.

@@ -5,8 +5,8 @@
 import { describeValue } from '../../../../base/argument.js';
 import { MerganserError } from '../../../../base/error.js';
 import type { Engine } from '../../../../store/engine.js';
-import type { PlainKey } from '../../../../store/export/key-format.js';
-import { isImportable } from '../../../../store/export/plain-key.js';
+import type { PlainKey } from '../../../../store/data-types/formats/key-format.js';
+import { isImportable } from '../../../../store/api/export/plain-key.js';
 import type { Context } from '../execution/command.js';
 import { RedisError } from '../resp/redis-error.js';
 

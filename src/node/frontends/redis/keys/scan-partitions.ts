@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { MAX_PARTITIONS } from '../../../../base/limits.js';
-import { HASHES } from '../../../../store/indexes/key-index.js';
+import { HASHES } from '../../../../store/replica/indexes/key-index.js';
 import type { Keyspace } from './keyspace.js';
 import { RedisError } from '../resp/redis-error.js';
 import { NO_CURSOR, type Page } from './scan.js';

@@ -13,7 +13,7 @@
  * Cost: a page visits a limited number of cells, so it can be empty although more pages follow.
  */
 import type { Engine } from '../../../../store/engine.js';
-import { HASHES } from '../../../../store/indexes/key-index.js';
+import { HASHES } from '../../../../store/replica/indexes/key-index.js';
 import { Glob } from './glob.js';
 import { bytesOfName } from './names.js';
 import { NOT_INTEGER, RedisError, syntaxError } from '../resp/redis-error.js';

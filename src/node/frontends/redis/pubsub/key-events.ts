@@ -12,7 +12,7 @@
  *
  * Cost: nothing while the setting is empty; otherwise two lookups per key of a command that writes.
  */
-import { RESERVED } from '../../../../store/reserved-names.js';
+import { RESERVED } from '../../../../store/replica/reserved-names.js';
 import { queueMicrotask } from '../../../runtime/real-time.js';
 import { databaseOf, withoutMark } from '../../../../base/databases.js';
 import type { Engine } from '../../../../store/engine.js';

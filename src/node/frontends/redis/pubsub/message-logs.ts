@@ -17,9 +17,9 @@
  */
 import type { Actor } from '../../../../base/actor.js';
 import type { Engine } from '../../../../store/engine.js';
-import type { ReservedLog } from '../../../../store/handles/log.js';
-import type { Presence } from '../../../../store/handles/presence.js';
-import { RESERVED } from '../../../../store/reserved-names.js';
+import type { ReservedLog } from '../../../../store/data-types/handles/log.js';
+import type { Presence } from '../../../../store/data-types/handles/presence.js';
+import { RESERVED } from '../../../../store/replica/reserved-names.js';
 import type { Timers } from '../../../runtime/timers.js';
 import type { Text } from '../strings/stored-text.js';
 

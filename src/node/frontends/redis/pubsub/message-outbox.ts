@@ -17,7 +17,7 @@
  * Cost: an append to a log.
  */
 import { MerganserError } from '../../../../base/error.js';
-import type { ReservedLog } from '../../../../store/handles/log.js';
+import type { ReservedLog } from '../../../../store/data-types/handles/log.js';
 import { bytesOfMessage, type Message, type MessageLogs, RECEIPT_BYTES } from './message-logs.js';
 
 /** With round trips of 100 ms, this allows about 150,000 short messages per second. */

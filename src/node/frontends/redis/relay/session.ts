@@ -1,6 +1,6 @@
 /** What a client has set on its connection. It moves with the connection from node to node, as JSON. */
-import type { KeyWatch } from '../../../../store/changes/key-watches.js';
-import { RESERVED } from '../../../../store/reserved-names.js';
+import type { KeyWatch } from '../../../../store/features/key-watches.js';
+import { RESERVED } from '../../../../store/replica/reserved-names.js';
 import type { Client, SubscriptionKind } from '../connections/client.js';
 import type { Context } from '../execution/command.js';
 import { encodeRequest, RequestReader } from '../resp/request-reader.js';

@@ -9,7 +9,7 @@
  */
 import { SMALL_VALUE_BYTES } from '../../../../base/limits.js';
 import type { Engine } from '../../../../store/engine.js';
-import { RESERVED } from '../../../../store/reserved-names.js';
+import { RESERVED } from '../../../../store/replica/reserved-names.js';
 import { unpooled } from '../../../runtime/unpooled.js';
 import { RedisError } from '../resp/redis-error.js';
 import { bytesOf, storedValueOf, type Text } from '../strings/stored-text.js';

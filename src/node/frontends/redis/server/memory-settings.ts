@@ -2,9 +2,9 @@
  * `maxmemory` and `maxmemory-policy`. CONFIG SET stores them under a reserved key of the region, so they reach its other
  * nodes and survive a restart. They override the node's options, until it is started with other ones.
  */
-import type { EvictionScope } from '../../../../store/caches/caches.js';
+import type { EvictionScope } from '../../../../store/replica/caches/caches.js';
 import type { Engine } from '../../../../store/engine.js';
-import { RESERVED } from '../../../../store/reserved-names.js';
+import { RESERVED } from '../../../../store/replica/reserved-names.js';
 import type { EvictionPolicy } from '../../../memory/eviction-policy.js';
 
 export interface MemoryOptions {

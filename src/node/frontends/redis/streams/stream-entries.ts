@@ -5,7 +5,7 @@
 import { isPlainObject } from '../../../../base/argument.js';
 import { fieldsOf } from '../../../../base/encoded-items.js';
 import { EncodedValue } from '../../../../base/encoded-value.js';
-import type { StreamEntry } from '../../../../store/handles/stream-cells.js';
+import type { StreamEntry } from '../../../../store/data-types/handles/stream-cells.js';
 import { bytesOfName } from '../keys/names.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
@@ -13,9 +13,9 @@ import { storedValueOf, type Text, textOf } from '../strings/stored-text.js';
 import { ANY_OBJECT, Writer, ANY_BYTES, ANY_STRING } from '../../../../base/bytes.js';
 import { type Storable, toStorable } from '../../../../base/value.js';
 import { idBytesOf } from '../../../../crdt/containers/stream-id.js';
-import type { Elements } from '../../../../store/elements/elements.js';
+import type { Elements } from '../../../../store/writes/elements/elements.js';
 import { replyName } from '../containers/elements.js';
-import { writeText } from '../../../../store/elements/staged-writes.js';
+import { writeText } from '../../../../store/writes/elements/staged-writes.js';
 import { compareSpans, type Span, spanOf, prefixedSpan, writeSpan } from '../../../../base/span.js';
 
 /** An SDK client can add any value to a stream. A value without fields is shown as one field with this name. */

@@ -2,8 +2,8 @@
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { parseId } from './stream-arguments.js';
-import { entryCountOf, rankOfId, traceOf } from '../../../../store/elements/stream-entries.js';
-import type { Elements } from '../../../../store/elements/elements.js';
+import { entryCountOf, rankOfId, traceOf } from '../../../../store/writes/elements/stream-entries.js';
+import type { Elements } from '../../../../store/writes/elements/elements.js';
 
 /**
  * Inexact trimming (`MAXLEN ~`) removes entries in blocks of this size, as Redis does. A stream that is trimmed with

@@ -21,7 +21,7 @@ import { isInteger } from '../../../../crdt/register/register-sums.js';
 import type { WrittenRange } from '../../../../crdt/register/register-bits.js';
 import { isUtf8 } from 'node:buffer';
 import { decodeSpan, isAsciiSpan, type Span, spanOf } from '../../../../base/span.js';
-import { NO_CELL } from '../../../../store/cells/cells.js';
+import { NO_CELL } from '../../../../store/replica/cells/cells.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
 import { formatFixed, MAX_DECIMAL_CHARACTERS, parseFixed } from '../../../../base/fixed-point.js';

@@ -1,0 +1,511 @@
+/**
+ * The replicated records by which writes count once, and their index. Each is a reserved register that one process
+ * writes, so it travels with its transaction to peers, journals and backups. record-kinds.ts lists their kinds.
+ *
+ * The index of a block has only its hashes. A receipt is *unpacked* when one of them occurs twice, and then looks like a
+ * record of its own, as earlier releases have stored it.
+ *
+ * Format: [kind, node, incarnation, time, subject, …content].
+ */
+import { toBase64url } from '../../../../base/base64url.js';
+import { ANY_ARRAY, ANY_BYTES, ANY_STRING, Reader } from '../../../../base/bytes.js';
+import { RECEIPT_BLOCKS } from '../../../../base/protocol-version.js';
+import { utf8 } from '../../../../base/text.js';
+import { skipValue } from '../../../../base/value.js';
+import type { Slots } from '../../../../crdt/memory/slots.js';
+import * as registers from '../../../../crdt/register/register.js';
+import type { Access } from '../../../writes/access.js';
+import { LIVE } from '../../../replica/cells/cells.js';
+import { Register } from '../../../data-types/handles/register.js';
+import { BlockWriter } from './block-writer.js';
+import { decodeClaims, type FurtherClaims, hashesIn, isClaimedOutside, NO_FURTHER_CLAIMS } from './claims.js';
+import type { StoredExecution } from '../repairs/executions.js';
+import { HASH_LENGTH, hashOf } from '../../../writes/id-hash.js';
+import { IdTable } from './id-table.js';
+import { contentAt, contentsIn, type PackedReceipt, receiptsIn } from './receipt-block.js';
+import { BLOCK, kindOf, KINDS, type RecordKind } from './record-kinds.js';
+import { assert } from '../../../../base/assert.js';
+import { RESERVED } from '../../../replica/reserved-names.js';
+
+type Stored = readonly [kind: number, node: string, incarnation: number, time: number, subject: string, ...unknown[]];
+const HEADER_FIELDS = 5;
+const RECEIPT: number = KINDS.receipt.code;
+
+export const RECORD_PREFIX: string = RESERVED.ids.prefix;
+/** The memory of a record besides its value, and of an id in the table. */
+const RECORD_BYTES = 550;
+const TABLE_BYTES = 32;
+/** The index of places (stale-versions.ts) takes about this many times the bytes of their record. */
+const PLACES_FACTOR = 16;
+const NONE: readonly IdRecord[] = [];
+
+export interface IdRecord {
+  readonly name: string;
+  readonly queue: RecordQueue;
+  readonly subject: string;
+  /** The further subjects of a receipt. */
+  readonly claims: FurtherClaims;
+  /** Milliseconds since 1970. For a block, this and the dot are those of its last receipt. */
+  time: number;
+  readonly actor: number;
+  dot: number;
+  bytes: number;
+  /** The number of a page or block in its table. */
+  readonly page: number;
+  readonly block?: Block | undefined;
+  /** Set for an unpacked receipt. */
+  readonly packedIn?: { readonly record: IdRecord; readonly start: number };
+}
+
+/** Gets each added record with its content, which can be empty for a receipt, and each removed one without. No block is reported. */
+type Listener = (record: IdRecord, content?: readonly unknown[]) => void;
+
+interface Block {
+  readonly firstTime: number;
+  /** Its indexed receipts: their number and their bytes. */
+  count: number;
+  length: number;
+  readonly unpacked: Set<IdRecord>;
+}
+
+/** The number of receipts in a block; 1 for any other record. */
+export function weightOf({ block }: IdRecord): number {
+  return block?.count ?? 1;
+}
+
+/** The records of one kind from one process. */
+export class RecordQueue {
+  readonly kind: RecordKind;
+  readonly node: string;
+  readonly incarnation: number;
+  /** The time of the latest record that it has had. */
+  latestTime = 0;
+  /** The sum of `weightOf`. */
+  weight = 0;
+  /** The records for which something must be taken back. */
+  readonly due: Set<IdRecord> = new Set();
+  #records = new Set<IdRecord>();
+  #lastDot = 0;
+  #isSorted = true;
+
+  constructor(kind: RecordKind, node: string, incarnation: number) {
+    this.kind = kind;
+    this.node = node;
+    this.incarnation = incarnation;
+  }
+
+  get name(): string {
+    return queueName(this.kind, this.node, this.incarnation);
+  }
+
+  get size(): number {
+    return this.#records.size;
+  }
+
+  add(record: IdRecord): void {
+    this.#isSorted &&= record.dot > this.#lastDot;
+    this.#lastDot = Math.max(this.#lastDot, record.dot);
+    this.latestTime = Math.max(this.latestTime, record.time);
+    this.#records.add(record);
+    this.weight += weightOf(record);
+  }
+
+  /** Call it when a block has got a further receipt. */
+  noteGrowth({ dot, time }: IdRecord): void {
+    this.#lastDot = Math.max(this.#lastDot, dot);
+    this.latestTime = Math.max(this.latestTime, time);
+    this.weight++;
+  }
+
+  delete(record: IdRecord): void {
+    const wasQueued = this.#records.delete(record);
+    assert(wasQueued, 'each indexed record is in its queue');
+    this.weight -= weightOf(record);
+    this.due.delete(record);
+  }
+
+  oldestFirst(): ReadonlySet<IdRecord> {
+    if (!this.#isSorted) this.#records = new Set([...this.#records].sort((a, b) => a.dot - b.dot));
+    this.#isSorted = true;
+    return this.#records;
+  }
+}
+
+export class Records {
+  readonly table: IdTable = new IdTable();
+  readonly queues: Map<string, RecordQueue> = new Map();
+  /** Estimated memory: of all records, and of the pages among them. */
+  bytes = 0;
+  pageBytes = 0;
+  /** The number of records that this process has written. */
+  writes = 0;
+  readonly blockWriter: BlockWriter;
+  readonly #access: Access;
+  readonly #blockTable = new IdTable();
+  readonly #blocks = new Map<number, IdRecord>();
+  readonly #byName = new Map<string, IdRecord>();
+  readonly #bySubject = new Map(Object.keys(KINDS).map((kind) => [kind, new Map<string, readonly IdRecord[]>()]));
+  readonly #receipts = this.#bySubject.get('receipt') as Map<string, readonly IdRecord[]>;
+  /** Replaced instead of cleared, which would leave a table in V8's old generation for each write. */
+  #changed = new Set<string>();
+  #lastQueue: RecordQueue | undefined;
+  #namePrefix: string | undefined;
+
+  constructor(access: Access) {
+    this.#access = access;
+    this.blockWriter = new BlockWriter(access, (time) => {
+      const { node, incarnation } = access.replica;
+      return { name: this.#newName(time), fields: [BLOCK, node, incarnation, time, ''] };
+    });
+  }
+
+  about(kind: RecordKind, subject: string): readonly IdRecord[] {
+    return this.#bySubject.get(kind)?.get(subject) ?? NONE;
+  }
+
+  knows(hash: string): boolean {
+    if (this.#blockTable.has(hash) || this.table.has(hash)) return true;
+    return this.#receipts.size > 0 && this.#receipts.has(hash);
+  }
+
+  /** The records of the same kind that share a subject with this one, including itself. */
+  rivalsOf({ queue: { kind }, subject, claims: { alias, group, others = [] } }: IdRecord): readonly IdRecord[] {
+    if (alias === undefined) return this.about(kind, subject);
+    const byAlias = this.about(kind, alias).filter((other) => group === undefined || other.claims.group !== group);
+    return [...new Set([...[subject, ...others].flatMap((hash) => this.about(kind, hash)), ...byAlias])];
+  }
+
+  /** Whether a page has a hash that the receipt claims for itself. */
+  isInPage({ subject, claims: { alias, group, others = [] } }: IdRecord): boolean {
+    const knows = (hash: string): boolean => this.table.has(hash);
+    if (knows(subject) || others.some(knows)) return true;
+    return alias !== undefined && (group === undefined ? knows(alias) : isClaimedOutside({ knows }, alias, group));
+  }
+
+  named(name: string): IdRecord | undefined {
+    return this.#byName.get(name);
+  }
+
+  hasAny(kind: RecordKind): boolean {
+    return this.#bySubject.get(kind)?.size !== 0 || (kind === 'receipt' && this.#blocks.size > 0);
+  }
+
+  contentOf<Content extends readonly unknown[]>({ name, packedIn }: IdRecord): Content {
+    assert(this.#access.replica.overlay === undefined, 'records are read only after a merge');
+    if (packedIn !== undefined) return contentAt(this.#bytesOfBlock(packedIn.record.name), packedIn.start) as never;
+    return (new Register<Stored>(this.#access, name).get() as Stored).slice(HEADER_FIELDS) as never;
+  }
+
+  /** The content of a receipt, or of each one in a block. */
+  receiptsOf(record: IdRecord): (readonly unknown[])[] {
+    if (record.block === undefined) return [this.contentOf(record)];
+    return contentsIn(this.#bytesOfBlock(record.name));
+  }
+
+  /** The hashes of a receipt, or of those in a block that are not undone. */
+  hashesOf(record: IdRecord): string {
+    if (record.block === undefined) return subjectsOf(record).join('');
+    const receipts = receiptsIn(this.#bytesOfBlock(record.name));
+    return receipts.map(({ hashes, start }) => (this.#isUndone(record, start) ? '' : hashes)).join('');
+  }
+
+  /** Whether the block still exists that a record of the kind `undone` refers to. */
+  hasBlockOf({ subject }: IdRecord): boolean {
+    return this.#byName.has(blockNameIn(subject));
+  }
+
+  /** What the write of a receipt has overwritten, if anything. */
+  executionOf(receipt: IdRecord): StoredExecution | undefined {
+    return this.contentOf(receipt).slice(1).find(Array.isArray) as StoredExecution | undefined;
+  }
+
+  write(kind: RecordKind, subject: string, ...content: readonly unknown[]): void {
+    const { node, incarnation } = this.#access.replica;
+    const time = this.#now();
+    const stored: Stored = [KINDS[kind].code, node, incarnation, time, subject, ...content];
+    const register = new Register(this.#access, this.#newName(time));
+    if (this.#access.replica.verifies) assert(register.get() === undefined, 'a record is written once');
+    register.set(stored);
+    this.writes++;
+  }
+
+  /** @param content that of a record of the kind `receipt` */
+  writeReceipt(hash: string, claims: FurtherClaims, content: readonly unknown[]): void {
+    if (!this.#access.gate.tryUse(RECEIPT_BLOCKS)) return this.write('receipt', hash, ...content);
+    const hashes = claims.alias === undefined ? hash : hash + hashesIn(claims).join('');
+    const receipt = this.blockWriter.append(hashes, this.#now(), content);
+    this.writes++;
+    const { lastName } = this.blockWriter;
+    const record = this.#byName.get(lastName);
+    // A hash that is known already needs the judgement of `update`.
+    const isNext = record?.block?.length === receipt.start && this.#knownAmong(hashes) === '';
+    if (isNext) this.#indexReceipt(record, record.block, receipt);
+    else this.noteChange(lastName);
+  }
+
+  /** Either clock may be the right one, and forgetting an id too early is worse than too late. */
+  #now(): number {
+    const { clock, expiryIndex } = this.#access.replica;
+    return Math.floor(Math.max(clock.wall, expiryIndex.clock.now()));
+  }
+
+  #newName(time: number): string {
+    const { node, incarnation, self, vv } = this.#access.replica;
+    this.#namePrefix ??= `\u0000${RECORD_PREFIX}${toBase64url(utf8(hashOf(node, incarnation, time))).slice(0, 10)}`;
+    return this.#namePrefix + vv.get(self).toString(36);
+  }
+
+  delete({ name, packedIn }: IdRecord): void {
+    if (packedIn === undefined) new Register(this.#access, name).delete();
+    else this.write('undone', name, null);
+  }
+
+  /** The store must not be used while it reports a change, so the index follows in `update`. */
+  noteChange(name: string): void {
+    this.#changed.add(name);
+  }
+
+  get isStale(): boolean {
+    return this.#changed.size > 0;
+  }
+
+  update(changed: Listener): void {
+    const { replica } = this.#access;
+    const { cells, slots } = replica;
+    const live: [name: string, cell: number][] = [];
+    // Removals come first, or the receipts of a block would seem to occur again in the page that has replaced it.
+    for (const name of this.#changed) {
+      const cell = cells.findKey(registers.register.tag, name);
+      replica.resolveTree(cell);
+      const [known, isLive] = [this.#byName.get(name), cells.hasFlag(cell, LIVE)];
+      // A block only grows, except in a rollback.
+      const hasGrown =
+        known?.block !== undefined && isLive && bytesOfBlock(slots, cells.head(cell)).length >= known.block.length;
+      if (known !== undefined && !hasGrown) this.#remove(known, changed);
+      if (isLive) live.push([name, cell]);
+    }
+    this.#changed = new Set();
+    for (const [name, cell] of live) {
+      const known = this.#byName.get(name);
+      const stored = known === undefined ? indexedPartOf(slots, cells.head(cell)) : undefined;
+      const record = isRecord(stored) ? this.#add(name, cells.head(cell), stored) : known;
+      if (record?.block !== undefined)
+        this.#indexBlock(record, record.block, bytesOfBlock(slots, cells.head(cell)), changed);
+      else if (record !== undefined) this.#noteAdded(record, (stored as Stored).slice(HEADER_FIELDS), changed);
+    }
+  }
+
+  #add(name: string, head: number, [code, node, incarnation, time, subject, first, second, third]: Stored): IdRecord {
+    const { slots } = this.#access.replica;
+    const kind = kindOf(code) as RecordKind;
+    const queue = this.#queueFor(kind, node, incarnation);
+    const hashes = kind === 'page' ? (first as string) : '';
+    const factor = KINDS[kind].keys === 'places' ? PLACES_FACTOR : code === BLOCK ? 0 : 1;
+    const bytes = RECORD_BYTES + factor * slots.valueBytes(head) + (TABLE_BYTES * hashes.length) / HASH_LENGTH;
+    const page = kind === 'page' ? this.table.addPage(hashes) : code === BLOCK ? this.#blockTable.addPage('') : 0;
+    const claims = code === RECEIPT ? decodeClaims(second, third) : NO_FURTHER_CLAIMS;
+    const block = code === BLOCK ? { firstTime: time, count: 0, length: 0, unpacked: new Set<IdRecord>() } : undefined;
+    const record = {
+      name,
+      queue,
+      subject,
+      claims,
+      time,
+      actor: slots.actor(head),
+      dot: slots.dot(head),
+      bytes,
+      page,
+      block,
+    };
+    queue.add(record);
+    if (block !== undefined) this.#blocks.set(page, record);
+    if (kind === 'page') this.pageBytes += bytes;
+    return this.#index(record);
+  }
+
+  #index(record: IdRecord): IdRecord {
+    const { kind } = record.queue;
+    this.#byName.set(record.name, record);
+    for (const one of subjectsOf(record))
+      this.#bySubject.get(kind)?.set(one, withRecord(this.about(kind, one), record));
+    this.bytes += record.bytes;
+    return record;
+  }
+
+  #noteAdded(record: IdRecord, content: readonly unknown[], changed: Listener): void {
+    const { queue, subject } = record;
+    if (queue.kind === 'page') this.#unpackAll(content[0] as string, changed);
+    if (queue.kind === 'receipt') this.#unpackAll(subjectsOf(record).join(''), changed);
+    const undone = queue.kind === 'undone' ? this.#byName.get(subject) : undefined;
+    if (undone !== undefined) this.#remove(undone, changed);
+    changed(record, content);
+  }
+
+  /** Indexes the receipts that a block has got since the last time. */
+  #indexBlock(record: IdRecord, block: Block, bytes: Uint8Array, changed: Listener): void {
+    let contested = '';
+    for (const receipt of receiptsIn(bytes, block.length)) {
+      contested += this.#knownAmong(receipt.hashes);
+      this.#indexReceipt(record, block, receipt);
+    }
+    this.#unpackAll(contested, changed);
+  }
+
+  #knownAmong(hashes: string): string {
+    let known = '';
+    for (let i = 0; i < hashes.length; i += HASH_LENGTH) {
+      const hash = hashes.length === HASH_LENGTH ? hashes : hashes.slice(i, i + HASH_LENGTH);
+      if (this.knows(hash)) known += hash;
+    }
+    return known;
+  }
+
+  #indexReceipt(record: IdRecord, block: Block, { hashes, delayMs, dot, start, end }: PackedReceipt): void {
+    this.#blockTable.addTo(record.page, hashes);
+    const size = end - start + (TABLE_BYTES * hashes.length) / HASH_LENGTH;
+    record.bytes += size;
+    this.bytes += size;
+    record.dot = dot;
+    record.time = Math.max(record.time, block.firstTime + delayMs);
+    block.count++;
+    block.length = end;
+    record.queue.noteGrowth(record);
+  }
+
+  /** Unpacks each receipt that has one of these hashes. */
+  #unpackAll(hashes: string, changed: Listener): void {
+    if (this.#blocks.size === 0) return;
+    for (let i = 0; i < hashes.length; i += HASH_LENGTH) {
+      if (!this.#blockTable.has(hashes, i)) continue;
+      const [hash, pages] = [hashes.slice(i, i + HASH_LENGTH), [] as number[]];
+      this.#blockTable.has(hash, 0, pages);
+      for (const record of pages.map((page) => this.#blocks.get(page) as IdRecord)) {
+        const bytes = this.#bytesOfBlock(record.name);
+        for (const receipt of receiptsIn(bytes))
+          if (receipt.hashes.includes(hash)) this.#unpack(record, receipt, contentAt(bytes, receipt.start), changed);
+      }
+    }
+  }
+
+  #unpack(
+    record: IdRecord,
+    { hashes, delayMs, dot, start }: PackedReceipt,
+    content: unknown[],
+    changed: Listener,
+  ): void {
+    const [name, block] = [receiptName(record, start), record.block as Block];
+    if (this.#byName.has(name) || this.#isUndone(record, start)) return;
+    const receipt = this.#index({
+      name,
+      queue: record.queue,
+      subject: hashes.slice(0, HASH_LENGTH),
+      claims: decodeClaims(content[1], content[2]),
+      time: block.firstTime + delayMs,
+      actor: record.actor,
+      dot,
+      bytes: RECORD_BYTES,
+      page: 0,
+      packedIn: { record, start },
+    });
+    block.unpacked.add(receipt);
+    changed(receipt, content);
+  }
+
+  #isUndone(block: IdRecord, start: number): boolean {
+    return this.hasAny('undone') && this.about('undone', receiptName(block, start)).length > 0;
+  }
+
+  /** Empty if a frame has just removed the block. */
+  #bytesOfBlock(name: string): Uint8Array {
+    const { replica } = this.#access;
+    const cell = replica.cells.findKey(registers.register.tag, name);
+    replica.resolveTree(cell);
+    return replica.cells.hasFlag(cell, LIVE) ? bytesOfBlock(replica.slots, replica.cells.head(cell)) : new Uint8Array();
+  }
+
+  #queueFor(kind: RecordKind, node: string, incarnation: number): RecordQueue {
+    const last = this.#lastQueue;
+    if (last?.kind === kind && last.node === node && last.incarnation === incarnation && last.size > 0) return last;
+    const name = queueName(kind, node, incarnation);
+    this.#lastQueue = this.queues.get(name) ?? new RecordQueue(kind, node, incarnation);
+    this.queues.set(name, this.#lastQueue);
+    return this.#lastQueue;
+  }
+
+  #remove(record: IdRecord, changed: Listener): void {
+    const { name, queue, bytes, page, block, packedIn } = record;
+    const { kind } = queue;
+    for (const receipt of block?.unpacked ?? []) this.#remove(receipt, changed);
+    if (packedIn === undefined) queue.delete(record);
+    else queue.due.delete(record);
+    packedIn?.record.block?.unpacked.delete(record);
+    if (queue.size === 0) this.queues.delete(queue.name);
+    this.#byName.delete(name);
+    for (const subject of subjectsOf(record)) {
+      const others = this.about(kind, subject).filter((other) => other !== record);
+      if (others.length === 0) this.#bySubject.get(kind)?.delete(subject);
+      else this.#bySubject.get(kind)?.set(subject, others);
+    }
+    this.bytes -= bytes;
+    if (kind === 'page') {
+      this.pageBytes -= bytes;
+      this.table.removePage(page);
+    }
+    if (block === undefined) return changed(record);
+    this.#blocks.delete(page);
+    this.#blockTable.removePage(page);
+  }
+}
+
+function receiptName(block: IdRecord, start: number): string {
+  return `${block.name}/${start}`;
+}
+
+function blockNameIn(receipt: string): string {
+  return receipt.slice(0, receipt.lastIndexOf('/'));
+}
+
+/** The receipts of a block. They are valid until the store changes. */
+function bytesOfBlock(slots: Slots, head: number): Uint8Array {
+  const span = registers.encodedValue(slots, head);
+  // A large or spilled value has no span.
+  if (span === undefined) return (registers.value(slots, head) as readonly unknown[])[HEADER_FIELDS] as Uint8Array;
+  const r = new Reader(span.bytes);
+  r.position = span.start + 2;
+  for (let i = 0; i < HEADER_FIELDS; i++) skipValue(r);
+  const kind = r.byte();
+  assert(kind === ANY_BYTES, 'the receipts follow the header of a block');
+  return r.view(span.end - span.start);
+}
+
+export function subjectsOf({ subject, claims, queue: { kind } }: IdRecord): string[] {
+  if (subject === '' || !KINDS[kind].isIndexed) return [];
+  return [subject, ...hashesIn(claims)];
+}
+
+function queueName(kind: RecordKind, node: string, incarnation: number): string {
+  return `${kind} ${node}@${incarnation}`;
+}
+
+function withRecord(records: readonly IdRecord[], record: IdRecord): IdRecord[] {
+  return records.length === 0 ? [record] : [...records, record];
+}
+
+/** Of a block, decodes only the header. Of the content of a receipt, decodes only the hashes, since only a duplicate needs the rest. */
+function indexedPartOf(slots: Slots, head: number): unknown {
+  const span = registers.encodedValue(slots, head);
+  const r = span && new Reader(span.bytes.subarray(span.start, span.end));
+  const fields = r?.byte() === ANY_ARRAY ? r.uint() : 0;
+  const code = fields > HEADER_FIELDS ? r?.any() : undefined;
+  if (r === undefined || (code !== RECEIPT && code !== BLOCK)) return registers.value(slots, head);
+  const indexed = [code, r.any(), r.any(), r.any(), r.any(), NONE];
+  if (fields === HEADER_FIELDS + 1) return indexed;
+  skipValue(r);
+  while (indexed.length < fields && r.source[r.position] === ANY_STRING) indexed.push(r.any());
+  return indexed;
+}
+
+/** A later release may add kinds. */
+function isRecord(value: unknown): value is Stored {
+  return Array.isArray(value) && value.length > HEADER_FIELDS && kindOf(value[0]) !== undefined;
+}

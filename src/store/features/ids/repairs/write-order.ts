@@ -1,0 +1,120 @@
+/**
+ * Writes the evidence by which a client's writes take effect in its order (supersession.ts): the records of its trail
+ * (trail.ts), and those of its overwrites after a move.
+ */
+import { STALE_VERSIONS } from '../../../../base/protocol-version.js';
+import type { Access } from '../../../writes/access.js';
+import { executionAt, nameOfActor, storedPlaces } from './executions.js';
+import type { Records } from '../duplicates/records.js';
+import type { StaleVersions, StoredOverwrite } from './stale-versions.js';
+import type { StoredTrail } from '../sessions/stored-session.js';
+import { type Span, spansIn, Trail } from './trail.js';
+import { type Place, renewFields } from '../../../data-types/versions.js';
+
+export class WriteOrder {
+  /** Counts the updates that a transaction has skipped, because their documents were missing. */
+  missedUpdates = 0;
+  /** Set while a write without a receipt runs that another node may execute too, or whose node may lack earlier ones. */
+  isInDoubt = false;
+  readonly #access: Access;
+  readonly #records: Records;
+  readonly #stale: StaleVersions;
+  readonly #updateIndex: () => void;
+  #stableDot = 0;
+
+  constructor(access: Access, records: Records, stale: StaleVersions, updateIndex: () => void) {
+    this.#access = access;
+    this.#records = records;
+    this.#stale = stale;
+    this.#updateIndex = updateIndex;
+  }
+
+  /** Whether a client could continue at another node. */
+  get hasOtherNodes(): boolean {
+    const { frontier } = this.#access;
+    return frontier.hasOthers || frontier.isStranded;
+  }
+
+  /** The name under which the trails of this process are stored. */
+  get actor(): string {
+    return nameOfActor(this.#access.replica, this.#access.replica.self);
+  }
+
+  /** Up to this dot, every node has the writes of this node, and all that is concurrent with them has arrived. */
+  stableDot(): number {
+    const { frontier, replica } = this.#access;
+    if (frontier.isStranded) return this.#stableDot;
+    return (this.#stableDot = Math.max(this.#stableDot, frontier.stable('ids').get(replica.self)));
+  }
+
+  /** Call it when a transaction skips an update, because its document is missing. */
+  noteMissedUpdate(): void {
+    this.missedUpdates++;
+  }
+
+  /** Runs a step of a write without a session or a receipt, which another node may execute too. */
+  runInDoubt<T>(step: () => T): T {
+    this.isInDoubt = true;
+    try {
+      return step();
+    } finally {
+      this.isInDoubt = false;
+    }
+  }
+
+  /** Call it when the trail of a session has grown. */
+  noteTrail(session: string): void {
+    this.#stale.noteSession(session);
+  }
+
+  /**
+   * Call it at the end of a write that has skipped unchanged fields. It writes them again if a removal that this node has
+   * not received could take them: in a write that may have a twin, and while a member is unlinked. In that case, a write
+   * of some fields renews only what a repair may remove, so that it revives no deleted document.
+   * @param from this node's dot before the write
+   * @param isWhole whether it sets a whole document
+   */
+  keepUnchanged(key: string, names: readonly string[], from: number, isWhole = false): void {
+    const { cluster, vv } = this.#access.replica;
+    const mayHaveTwin = this.isInDoubt || this.#access.effects !== undefined;
+    if (mayHaveTwin ? !this.hasOtherNodes : cluster.isLinkedToAllKnown()) return;
+    const renewsAll = mayHaveTwin || isWhole || this.#stale.areAnyDue;
+    renewFields(this.#access, key, names, from, renewsAll ? undefined : cluster.settled(vv));
+  }
+
+  /** The spans of an own trail that are still evidence. @param isClosed whether the client will write no more */
+  neededSpans(session: string, spans: readonly Span[], isClosed = false): Span[] {
+    this.#updateIndex();
+    const [stable, last] = [isClosed ? Infinity : this.stableDot(), this.#stale.lastOverwriteOf(session)];
+    return spans.filter(({ first, to }) => to > stable || first <= last);
+  }
+
+  /** Call it before a trail leaves the record of its session. @param isClosed as for `neededSpans` */
+  keepTrail(session: string, { trail, trailOf, settled }: StoredTrail, isClosed = false): void {
+    if (trailOf === undefined || !this.#access.gate.allows(STALE_VERSIONS)) return;
+    if (isClosed && trail !== undefined && trailOf === this.actor)
+      trail = new Trail(this.neededSpans(session, spansIn(trail), isClosed)).bytes;
+    if (trail === undefined && (isClosed || settled === undefined)) return;
+    this.#write('trail', session, { trailOf, ...(trail && { trail }), ...(settled && { settled }) });
+  }
+
+  /**
+   * Call it right after a write of a client whose earlier writes this node may lack.
+   * @param places those that the write addresses, whether or not it has found anything to change there
+   * @param from this node's dot before the write
+   */
+  overwriteOf(write: number, isRepetition: boolean, places: readonly Place[], from: number): StoredOverwrite {
+    const { replica } = this.#access;
+    const execution = executionAt(replica, places, from);
+    return [write, isRepetition, storedPlaces(places), replica.vv.get(replica.self), execution];
+  }
+
+  /** Call it in the step of the writes. */
+  recordOverwrites(session: string, overwrites: readonly StoredOverwrite[]): void {
+    if (this.#access.gate.allows(STALE_VERSIONS)) this.#write('overwrites', session, overwrites);
+  }
+
+  #write(kind: 'trail' | 'overwrites', session: string, content: unknown): void {
+    this.#access.guard.withoutMemoryCheck(() => this.#records.write(kind, session, content));
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * Reverses the effects of a duplicate. An effect that a deletion, an overwrite or an expiry has removed is left alone,
+ * so no key returns. One that was taken (takes.ts) is subtracted from what remains.
+ */
+import { FIXED_ONE, parseFixed } from '../../../../base/fixed-point.js';
+import { WRITE_IDS } from '../../../../base/protocol-version.js';
+import { bounded } from '../../../../crdt/bounded/bounded.js';
+import { generationOf } from '../../../../crdt/bounded/bounded-state.js';
+import { map } from '../../../../crdt/containers/map.js';
+import { canAdd, sorted } from '../../../../crdt/containers/sorted.js';
+import * as logs from '../../../../crdt/log/log.js';
+import { baseKindOf, NO_SLOT } from '../../../../crdt/memory/slots.js';
+import { register } from '../../../../crdt/register/register.js';
+import { showsIncrement, hidesOtherIncrements } from '../../../../crdt/register/register-sums.js';
+import { counter } from '../../../../crdt/scalars/counter.js';
+import * as windows from '../../../../crdt/window/window.js';
+import type { Access } from '../../../writes/access.js';
+import { LIVE, NO_CELL, NO_PARENT } from '../../../replica/cells/cells.js';
+import { examineName } from '../../../replica/cells/same-name.js';
+import { addToScore } from '../../../writes/elements/cell-writes.js';
+import { setExpiry } from '../../../data-types/expiry/key-expiry.js';
+import { Bounded } from '../../../data-types/handles/bounded.js';
+import type { Numbers } from '../../../data-types/strings/numbers.js';
+import { type Effect, EffectKind } from '../../../writes/effects.js';
+import type { Takes } from './takes.js';
+
+export class TakeBack {
+  readonly #access: Access;
+  readonly #takes: Takes;
+  readonly #numbers: Numbers;
+
+  constructor(access: Access, takes: Takes, numbers: Numbers) {
+    this.#access = access;
+    this.#takes = takes;
+    this.#numbers = numbers;
+  }
+
+  /** Errors: those of a bounded counter, such as INSUFFICIENT_RIGHTS; COUNTER_OVERFLOW. @param actor made the effect */
+  reverse(effect: Effect, actor: number): void {
+    const [kind, key] = effect;
+    // After a split, each partition takes back its own part of a transaction.
+    if (this.#access.replica.scope?.has(key) === false) return;
+    if (kind === EffectKind.window) this.#reverseAddition(effect, actor);
+    else if (kind === EffectKind.log) this.#retractEntry(effect, actor);
+    else if (kind === EffectKind.bounded) this.#reverseChange(effect);
+    else if (kind === EffectKind.score) this.#reverseScore(effect, actor);
+    else this.#reverseIncrement(effect, actor);
+  }
+
+  /** Subtracts from a number that was taken, unless it would have expired by now. @param n in fixed point */
+  subtractTaken(key: string, field: string | null, until: number | null, n: bigint): void {
+    const access = this.#access;
+    if (until !== null && until <= access.replica.expiryIndex.clock.now()) return;
+    const isNew = access.typeOf(key) === undefined;
+    this.#numbers.addIfNumber(key, field ?? undefined, -n);
+    const [cell] = this.#liveCells(key, NO_PARENT);
+    if (isNew && until !== null && cell !== undefined) setExpiry(access, key, access.replica.cells.tag(cell), until);
+  }
+
+  #reverseIncrement([kind, key, place, dot, amount]: Effect, actor: number): void {
+    const { cells, slots } = this.#access.replica;
+    const field = place as string | null;
+    const { tag } = kind === EffectKind.counter ? counter : register;
+    const cell = field === null ? this.#liveCell(tag, key) : this.#liveChild(map.tag, key, tag, field);
+    const n = typeof amount === 'number' ? BigInt(amount) * FIXED_ONE : (parseFixed(amount) as bigint);
+    if (tag === counter.tag && this.#isUnreset(cell, actor, dot))
+      return this.#access.incrementCell(cell, -Number(amount));
+    if (tag === register.tag && showsIncrement(slots, cells.head(cell), actor, dot)) {
+      if (!hidesOtherIncrements(slots, cells.head(cell), actor)) this.#numbers.addIfNumber(key, field ?? undefined, -n);
+      return;
+    }
+    const removal = this.#takes.removalOf(key, field, actor, dot);
+    if (removal !== undefined) this.subtractTaken(key, field, removal.until, n);
+  }
+
+  #reverseScore([, key, member, dot, amount]: Effect, actor: number): void {
+    const { cells, slots, self } = this.#access.replica;
+    const cell = this.#liveChild(sorted.tag, key, sorted.tag, member as string);
+    if (this.#isUnreset(cell, actor, dot) && canAdd(slots, cells.head(cell), self, -Number(amount)))
+      addToScore(this.#access, cell, -Number(amount));
+  }
+
+  #reverseAddition([kind, key, place, dot, amount]: Effect, actor: number): void {
+    const { cells, slots, self } = this.#access.replica;
+    const [cell, start, n] = [this.#liveCell(windows.window.tag, key), place as number, -Number(amount)];
+    if (!windows.hasAddition(slots, cells.head(cell), actor, dot, start)) return;
+    this.#access.mutate(cell, (head, newDot) => windows.correct(slots, head, self, newDot, actor, { start, n }));
+    this.#access.effects?.note(kind, cell, n, start);
+  }
+
+  #retractEntry([, key, time, dot]: Effect, actor: number): void {
+    const { slots, self } = this.#access.replica;
+    const cell = this.#liveCell(logs.log.tag, key);
+    if (cell === NO_CELL || !this.#access.gate.tryUse(WRITE_IDS)) return;
+    this.#access.mutate(cell, (head, newDot) =>
+      logs.retract(slots, head, self, newDot, { time: time as number, actor, n: dot }),
+    );
+  }
+
+  #reverseChange([, key, generation, , amount]: Effect): void {
+    const { cells, slots } = this.#access.replica;
+    if (this.#access.typeOf(key) !== 'bounded') return;
+    if (generationOf(slots, cells.head(this.#liveCell(bounded.tag, key))) !== generation) return;
+    new Bounded(this.#access, key, {})[Number(amount) > 0 ? 'decrement' : 'increment'](Math.abs(Number(amount)));
+  }
+
+  #isUnreset(cell: number, actor: number, dot: number): boolean {
+    const { cells, slots } = this.#access.replica;
+    if (!cells.hasFlag(cell, LIVE) || slots.find(cells.head(cell), actor) === NO_SLOT) return false;
+    const base = slots.find(cells.head(cell), baseKindOf(actor));
+    return base === NO_SLOT || slots.dot(base) < dot;
+  }
+
+  #liveChild(keyTag: number, key: string, tag: number, name: string): number {
+    const parent = this.#liveCell(keyTag, key);
+    return parent === NO_CELL ? NO_CELL : this.#liveCell(tag, name, parent);
+  }
+
+  /** Also finds a cell that one of another type hides. */
+  #liveCell(tag: number, name: string, parent: number = NO_PARENT): number {
+    return this.#liveCells(name, parent).find((cell) => this.#access.replica.cells.tag(cell) === tag) ?? NO_CELL;
+  }
+
+  #liveCells(name: string, parent: number): number[] {
+    const { replica } = this.#access;
+    return examineName(replica, replica.cells.encode(name, parent), parent).live;
+  }
+}

@@ -1,0 +1,179 @@
+/**
+ * Makes a write count once, however often and wherever it is executed. A write with an id leaves a *receipt* with its
+ * effects in the same transaction (once.ts). A node that knows the id skips the write. Concurrent receipts prove a duplicate
+ * (duplicates.ts), which its node takes back (corrections.ts). What it has overwritten goes with what the original has
+ * overwritten (supersession.ts).
+ *
+ * Source: the idempotent receiver (Hohpe, Woolf 2003), with compensation (Garcia-Molina, Salem 1987) in place of consensus.
+ * Cost: none for a write without an id; otherwise some bytes in a block for some seconds, and then a hash (id-table.ts).
+ */
+import { DEFAULT_ID_RETENTION_MS } from '../../../base/limits.js';
+import { WRITE_IDS } from '../../../base/protocol-version.js';
+import type { Access } from '../../writes/access.js';
+import type { Numbers } from '../../data-types/strings/numbers.js';
+import { Corrections } from './undoing/corrections.js';
+import { Duplicates } from './duplicates/duplicates.js';
+import type { Effect } from '../../writes/effects.js';
+import type { StoredExecution } from './repairs/executions.js';
+import { Once } from './duplicates/once.js';
+import { type IdLimits, RecordCleanup } from './duplicates/record-cleanup.js';
+import { KINDS } from './duplicates/record-kinds.js';
+import { Records } from './duplicates/records.js';
+import { StaleVersions } from './repairs/stale-versions.js';
+import { SessionRecord } from './sessions/session-record.js';
+import { TakeBack } from './undoing/take-back.js';
+import { Takes, type Removal } from './undoing/takes.js';
+import { WriteOrder } from './repairs/write-order.js';
+import { startOrEvict } from '../../replica/cluster-view.js';
+
+const SWEEP_MS = 200;
+
+export class WriteIds {
+  readonly limits: IdLimits = {
+    retentionMs: DEFAULT_ID_RETENTION_MS,
+    budgetBytes: () => Number.POSITIVE_INFINITY,
+    isNearlyFull: () => true,
+  };
+  readonly once: Once;
+  readonly order: WriteOrder;
+  readonly #access: Access;
+  readonly #stale: StaleVersions;
+  readonly #takes: Takes;
+  readonly #records: Records;
+  readonly #duplicates: Duplicates;
+  readonly #corrections: Corrections;
+  readonly #cleanup: RecordCleanup;
+  #nextSweepAt = Number.NEGATIVE_INFINITY;
+
+  constructor(access: Access, numbers: Numbers) {
+    this.#access = access;
+    const records = (this.#records = new Records(access));
+    const takes = (this.#takes = new Takes(access, records));
+    const stale = (this.#stale = new StaleVersions(access, records));
+    const duplicates = (this.#duplicates = new Duplicates(access, records, takes, stale));
+    this.order = new WriteOrder(access, records, stale, () => duplicates.update());
+    const takeBack = new TakeBack(access, takes, numbers);
+    const once = (this.once = new Once(access, records, duplicates));
+    this.#corrections = new Corrections({ access, records, duplicates, takes, takeBack, stale, once });
+    this.#cleanup = new RecordCleanup(access, records, duplicates, this.limits);
+  }
+
+  /** False while a member runs an older release. */
+  get isAvailable(): boolean {
+    return this.#access.gate.allows(WRITE_IDS);
+  }
+
+  /** The estimated memory of all records. */
+  get bytes(): number {
+    return this.#records.bytes;
+  }
+
+  /** The part of `bytes` for ids whose keys are no longer known. */
+  get pageBytes(): number {
+    this.#duplicates.update();
+    return this.#records.pageBytes;
+  }
+
+  /** The keys that a record concerns. Empty if it does not tell, and for other reserved names. */
+  keysOfRecord(name: string): string[] {
+    this.#duplicates.catchUp();
+    const record = this.#records.named(name);
+    if (record === undefined || KINDS[record.queue.kind].keys === 'none') return [];
+    if (KINDS[record.queue.kind].keys === 'places') return this.#stale.keysOf(record);
+    const keys = this.#records.receiptsOf(record).map((content) => keysIn(content, record.queue.kind === 'receipt'));
+    return keys.some((some) => some.length === 0) ? [] : keys.flat();
+  }
+
+  /** Whether this replica may show a write that some node will take back. */
+  get hasDuplicates(): boolean {
+    this.#duplicates.update();
+    return this.#records.queues.size > 0 && (this.#duplicates.areAnyDue || this.#duplicates.isUndecided);
+  }
+
+  /** Whether this replica may show a version that some node will remove. */
+  get hasStaleVersions(): boolean {
+    this.#duplicates.update();
+    return this.#stale.areAnyDue;
+  }
+
+  hasStaleVersionsAt(place: readonly string[]): boolean {
+    this.#duplicates.update();
+    return this.#stale.isDueAt(place);
+  }
+
+  /** Call it at the end of the work of `once.execute`, with a key of the id, if the work has also written to other keys. */
+  tieReceiptTo(key: string): void {
+    this.#access.effects?.tieTo(key);
+  }
+
+  /** Keep the result for as long as this process serves the session, because it continues its own trail. */
+  recordOf(session: string): SessionRecord {
+    return new SessionRecord(this.#access, this.#records, this.order, session);
+  }
+
+  /** Call it before a number is removed, if its amount lives on elsewhere. Without a field, it covers a whole map. */
+  noteRemoval(kind: 'take' | 'conversion', key: string, field?: string): void {
+    this.#duplicates.catchUp();
+    this.#takes.note(kind, key, field ?? null);
+  }
+
+  /** The background work. @param now of a monotonic clock */
+  run(now: number): void {
+    const { changes, cluster, overlay } = this.#access.replica;
+    if (this.#access.isFenced) return;
+    this.#duplicates.update();
+    if (this.#records.queues.size === 0) return;
+    // While a member is away, blocks stay for long, so they should be full.
+    if (cluster.isLinkedToAll()) this.#records.blockWriter.close();
+    // Half a frame could show a page without the removal of its receipts.
+    if (overlay !== undefined || !(cluster.isServing() || cluster.isEnding())) return;
+    const isSweep = now >= this.#nextSweepAt;
+    if (this.#stale.run(isSweep)) changes.requestStep();
+    if (!isSweep && !this.#duplicates.hasNews) return;
+    this.#duplicates.hasNews = false;
+    const hasMore = this.#corrections.run(now) || this.#access.guard.withoutMemoryCheck(() => this.#cleanup.run(now));
+    this.#nextSweepAt = hasMore ? now : now + SWEEP_MS;
+    if (hasMore) changes.requestStep();
+  }
+
+  problems(): string[] {
+    const { forced, shrunkAt } = this.#cleanup;
+    const problems: string[] = [];
+    if (forced !== undefined && this.#access.replica.clock.wall - forced.at < this.limits.retentionMs)
+      problems.push(
+        `memory is short for the ids of writes: some were forgotten after ${Math.round(forced.ageMs / 1000)} s, so a later duplicate can count twice; raise --max-memory, or lower --id-retention`,
+      );
+    else if (this.#access.replica.clock.wall - shrunkAt < this.limits.retentionMs)
+      problems.push(
+        'memory is short for the ids of writes: if an absent member has executed the same ones and is short too, they can count twice; raise --max-memory, or lower --id-retention',
+      );
+    if (this.#access.isFenced) return problems;
+    const awaited = problems.length > 0 ? this.#access.frontier.evicted : [];
+    if (awaited.length > 0)
+      problems.push(
+        `ids and takes are kept for the evicted ${awaited.join(', ')}: once they are off, run merganser rights --recover`,
+      );
+    this.#duplicates.update();
+    const absent = this.#duplicates.areAnyDue ? this.#access.replica.cluster.absent() : [];
+    if (absent.length > 0)
+      problems.push(
+        `some writes count twice, and wait to be taken back: ${startOrEvict(this.#access.replica.cluster, absent)}`,
+      );
+    for (const queue of this.#records.queues.values()) {
+      const [debt] = queue.kind === 'debt' ? queue.due : [];
+      if (debt === undefined) continue;
+      const [key] = this.keysOfRecord(debt.name);
+      problems.push(
+        `${queue.size} duplicates at ${queue.node} still count in bounded counters, such as ${JSON.stringify(key)}: they are taken back once the counters have room for that`,
+      );
+    }
+    return problems;
+  }
+}
+
+/** @param content of a receipt, repetition, debt, take or conversion */
+function keysIn([first, ...rest]: readonly unknown[], isReceipt: boolean): string[] {
+  if (!Array.isArray(first)) return [(first as Removal).key];
+  const [, written = []] = ((isReceipt && rest.find(Array.isArray)) as StoredExecution | undefined) || [];
+  return first.length === 0 ? [] : [...(first as Effect[]).map(([, key]) => key), ...written.map(([key]) => key)];
+}

@@ -1,0 +1,40 @@
+/** The sums of a window in the period of a total. Errors: BAD_ARGUMENT if its buckets cannot tell them. */
+import { describeValue } from '../../../base/argument.js';
+import type { Span } from '../../../base/calendar.js';
+import { MerganserError } from '../../../base/error.js';
+import { addExactly, type ExactSum } from '../../../base/exact-sum.js';
+import { DEFAULT_KEEP_MS } from '../../../base/limits.js';
+import { formatDuration } from '../../../base/units.js';
+import type { Slots } from '../../../crdt/memory/slots.js';
+import * as windows from '../../../crdt/window/window.js';
+import { checkMidnight, checkSpanFits } from '../../data-types/handles/window-periods.js';
+import type { Period } from './period.js';
+
+export function checkWindow(slots: Slots, head: number, key: string, period: Period, { from, to }: Span): void {
+  const { timeZone, length, ago, step } = period;
+  const keep = windows.keepOf(slots, head) ?? DEFAULT_KEEP_MS;
+  if (keep < length + ago)
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      `${describeValue(key)} keeps ${keep} ms, but this total needs ${length + ago} ms; choose a shorter span, or another prefix`,
+    );
+  const widths = windows.widthsOf(slots, head, from);
+  if (timeZone === undefined) checkSpanFits(key, widths, length);
+  else for (const midnight of ago === 0 ? [from] : [from, to]) checkMidnight(key, widths, timeZone, midnight);
+  const width = widths.find((ms) => (step ?? 0) % ms !== 0);
+  if (width !== undefined)
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      `${describeValue(key)} has buckets of ${formatDuration(width)}; step must be a multiple of that`,
+    );
+}
+
+/** By the number of the step, without the empty ones. */
+export function sumsByStep(slots: Slots, head: number, { from, to }: Span, step: number): Map<number, ExactSum> {
+  const sums = new Map<number, ExactSum>();
+  windows.forEachSum(slots, head, from, to, (start, n) => {
+    const i = Math.floor((start - from) / step);
+    sums.set(i, addExactly(sums.get(i) ?? 0, n));
+  });
+  return sums;
+}

@@ -1,0 +1,84 @@
+/**
+ * Turns maps that have cells into rows, such as those that release 0.7 has unfolded. This frees the numbers of their
+ * fields without a trace, so it is safe only after a load, before a peer, a journal or a reader has met them.
+ */
+import { assert } from '../../../base/assert.js';
+import { SMALL_KEY_BYTES } from '../../../base/limits.js';
+import { VARIED_ROWS } from '../../../base/protocol-version.js';
+import { ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
+import { map } from '../../../crdt/containers/map.js';
+import { NO_SLOT } from '../../../crdt/memory/slots.js';
+import { register } from '../../../crdt/register/register.js';
+import type { Field } from '../../../crdt/row/fields.js';
+import { nameIn } from '../../../crdt/row/names.js';
+import { encodeFields } from '../../../crdt/row/row-body.js';
+import { fieldOf } from '../../../crdt/row/row-registers.js';
+import { MAX_ROW_FIELDS } from '../../../crdt/row/row.js';
+import { storeRow } from '../../../crdt/row/stored-row.js';
+import { CHILD, homeOf, INTERNAL, LIVE } from '../../replica/cells/cells.js';
+import type { CellNumbers } from '../../replica/indexes/containers.js';
+import type { Replica } from '../../replica/replica.js';
+import { requiredProtocol } from '../version-gate.js';
+import { fitsRow } from './row-writes.js';
+
+/** Leaves the version gate as it is, so that a start alone never prevents the return to an older release. */
+export function* refoldMaps(replica: Replica): Steps<void> {
+  const { cells } = replica;
+  if (requiredProtocol(replica) < VARIED_ROWS || !(yield* hasManyFields(replica))) return;
+  for (; replica.runDeferredWork(ITEMS_PER_STEP); yield);
+  for (let cell = 1; cell < cells.end; cell++) {
+    if (cell % ITEMS_PER_STEP === 0) yield;
+    if (cells.tag(cell) === map.tag && !cells.hasFlag(cell, INTERNAL)) refold(replica, cell);
+  }
+}
+
+/** Unpacks no page. A few documents are not worth delaying the start. */
+function* hasManyFields({ cells, rows }: Replica): Steps<boolean> {
+  const enough = rows.policy.patience * rows.policy.minFields;
+  if (cells.count - cells.keyCount <= enough) return false;
+  for (let cell = 1, fields = 0; cell < cells.end; cell++) {
+    if (cell % (16 * ITEMS_PER_STEP) === 0) yield;
+    if (cells.tag(cell) === register.tag && cells.isChild(cell) && ++fields > enough) return true;
+  }
+  return false;
+}
+
+function refold(replica: Replica, cell: number): void {
+  const { cells, changes, containers, rows, slots } = replica;
+  slots.compact();
+  const size = containers.size(cell);
+  if (size < rows.policy.minFields || size > MAX_ROW_FIELDS || cells.keyLength(cell) > SMALL_KEY_BYTES) return;
+  const children = containers.children(cell);
+  const fields = fieldsOf(replica, children);
+  const row = fields && encodeFields(fields);
+  if (row === undefined || !fitsRow(row)) return;
+  for (const child of children) {
+    assert(!replica.ghosts.isReferenced(child), 'nothing refers to a field when its map is folded');
+    register.free(slots, cells.head(child));
+    cells.setHead(child, NO_SLOT);
+    changes.remove(child);
+  }
+  const dropped = new Set(children);
+  for (const notify of replica.onDrop) notify(dropped);
+  for (const child of children) {
+    containers.remove(cell, child);
+    cells.drop(child);
+  }
+  slots.home = homeOf(cell);
+  cells.setHead(cell, storeRow(slots, NO_SLOT, row, /* hasUniformForm */ false));
+  changes.touch(cell);
+}
+
+/** Undefined unless all are plain registers. A tombstone is none, because the queue of ghosts has its number. */
+function fieldsOf({ cells, slots }: Replica, children: CellNumbers): Field[] | undefined {
+  const fields: Field[] = [];
+  for (const child of children) {
+    if (cells.tag(child) !== register.tag || cells.flags(child) !== (CHILD | LIVE)) return undefined;
+    const { bytes, start, end } = cells.nameSpan(child);
+    const name = nameIn(bytes, start, end);
+    const field = name && fieldOf(slots, cells.head(child), name);
+    if (field === undefined) return undefined;
+    fields.push(field);
+  }
+  return fields;
+}
