@@ -1,6 +1,7 @@
 /**
  * Checks the layers of ARCHITECTURE.md: a file imports only its own layer and lower ones, node and client do not import each other,
- * no imports are circular, and no front end reaches past the store to its replica.
+ * the folders of store and of node import only downwards, no imports are circular, and no front end reaches past the store to its
+ * replica. Imports of types count too.
  *
  * dependency-cruiser reports no violation if it finds no TypeScript compiler, because it then reads no file. Therefore this
  * script also fails if a source file was not read.
@@ -42,6 +43,9 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   ],
   testing: ['base', 'crdt', 'store', 'protocol', 'sync', 'system', 'objects', 'node', 'client'],
 };
+/** The floors of src/store, from the lowest. Each imports only itself and those before it. */
+const STORE_FLOORS: readonly string[] = ['replica', 'writes', 'data-types', 'features', 'api'];
+const STORE_ENTRY_POINTS: readonly string[] = ['engine.ts'];
 /** The folders of src/node, from the lowest. Each imports only itself and those before it. */
 const NODE_FOLDERS: readonly string[] = [
   'runtime',
@@ -69,14 +73,19 @@ const layers = Object.entries(MAY_IMPORT).map(([layer, lower]): IForbiddenRuleTy
   to: { path: '^src/', pathNot: `^src/(${[layer, ...lower].join('|')})(/|$)` },
 }));
 
+function onlyDownwards(layer: string, folders: readonly string[]): IForbiddenRuleType[] {
+  return folders.map((folder, i) => ({
+    name: `${layer}-${folder}`,
+    severity: 'error',
+    from: { path: `^src/${layer}/${folder}/` },
+    to: { path: `^src/${layer}/`, pathNot: `^src/${layer}/(${folders.slice(0, i + 1).join('|')})/` },
+  }));
+}
+
 const forbidden: IForbiddenRuleType[] = [
   ...layers,
-  ...NODE_FOLDERS.map((folder, i): IForbiddenRuleType => ({
-    name: `node-${folder}`,
-    severity: 'error',
-    from: { path: `^src/node/${folder}/` },
-    to: { path: '^src/node/', pathNot: `^src/node/(${NODE_FOLDERS.slice(0, i + 1).join('|')})/` },
-  })),
+  ...onlyDownwards('store', STORE_FLOORS),
+  ...onlyDownwards('node', NODE_FOLDERS),
   {
     name: 'core-without-objects',
     comment: 'the core runs no code of object storage; the assembly passes in what it needs',
@@ -197,6 +206,7 @@ for (const file of unread) console.error(`not read: ${file}`);
 const unlisted = onDisk.filter((file) => {
   const [top, layer = '', part = ''] = file.split('/');
   if (top !== 'src') return false;
+  if (layer === 'store') return ![...STORE_FLOORS, ...STORE_ENTRY_POINTS].includes(part);
   return layer === 'node' ? ![...NODE_FOLDERS, ...NODE_ENTRY_POINTS].includes(part) : !(layer in MAY_IMPORT);
 });
 for (const file of unlisted) console.error(`in no layer of scripts/layers.ts: ${file}`);

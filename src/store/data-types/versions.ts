@@ -3,7 +3,7 @@
  * field, an element, a flag, a score, an expiry, or the last leased join or leave mark of a member. A number that was
  * incremented is none, because take-back.ts corrects it.
  *
- * This is the only file of its folder that knows how types and rows keep versions.
+ * Only this file knows how types and rows keep versions, so the repairs of writes with ids need not.
  */
 import { EncodedValue } from '../../base/encoded-value.js';
 import { sameValue } from '../../base/value.js';
