@@ -28,6 +28,7 @@ import {
 } from '../../../crdt/scalars/expiry.js';
 import { VersionVector } from '../../../crdt/version-vector.js';
 import type { Access } from '../../writes/access.js';
+import { mayWriteInBackground } from '../../writes/background-writes.js';
 import { EXPIRED, LIVE } from '../../replica/cells/cells.js';
 import { usesExpiryCell } from '../../replica/deadlines/expiry-index.js';
 import { keepExpiryOfDeleted, removeExpiry } from './key-expiry.js';
@@ -48,7 +49,7 @@ export class KeptExpiries {
     const { frontier, isFenced, replica } = this.#access;
     const { actors, cells, changes, cluster, expiryIndex, keyBirths, slots, vv } = replica;
     if (now < this.#nextSweepAt || isFenced) return;
-    if (expiryIndex.kept.size === 0 || !cluster.isServing()) return;
+    if (expiryIndex.kept.size === 0 || !mayWriteInBackground(replica, this.#access, 'serving')) return;
     const byAll = frontier.awaited('expiry').length > 0 ? new VersionVector() : cluster.settled(vv);
     const byPresent = cluster.settled(vv, 'present');
     const firstPeriod = frontier.horizon('expiry', 'present')?.firstPeriod ?? Number.POSITIVE_INFINITY;

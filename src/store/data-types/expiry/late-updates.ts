@@ -15,6 +15,7 @@ import { isActorKind, NO_SLOT } from '../../../crdt/memory/slots.js';
 import { isSet } from '../../../crdt/scalars/expiry.js';
 import type { VersionVector } from '../../../crdt/version-vector.js';
 import type { Access } from '../../writes/access.js';
+import { mayWriteInBackground } from '../../writes/background-writes.js';
 import { LIVE } from '../../replica/cells/cells.js';
 import { removeVersion, versionsAt } from '../versions.js';
 
@@ -45,9 +46,9 @@ export class LateUpdates {
 
   /** Call it in each step in which no large frame is being merged. */
   run(): void {
-    const { changes, cluster, expiryIndex, vv } = this.#access.replica;
+    const { changes, expiryIndex, vv } = this.#access.replica;
     this.#arrived = expiryIndex.unremoved > 0 ? vv.clone() : undefined;
-    if (this.#cleared.size === 0 || this.#access.isFenced || !cluster.isServing()) return;
+    if (this.#cleared.size === 0 || !mayWriteInBackground(this.#access.replica, this.#access, 'serving')) return;
     let left = KEYS_PER_STEP;
     for (const [key, arrived] of this.#cleared) {
       if (left-- === 0) return changes.requestStep();

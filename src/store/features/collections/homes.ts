@@ -33,6 +33,7 @@ import { utf8 } from '../../../base/text.js';
 import { PARTS } from '../../../crdt/bounded/escrow-parts.js';
 import { map } from '../../../crdt/containers/map.js';
 import type { Access } from '../../writes/access.js';
+import { mayWriteInBackground } from '../../writes/background-writes.js';
 import { isReservedName, LIVE } from '../../replica/cells/cells.js';
 import { readOwnerships } from '../../writes/escrow/ownership-register.js';
 import { Register } from '../../data-types/handles/register.js';
@@ -192,11 +193,7 @@ export class Homes {
     this.#now = now;
     this.waiters.advance(now);
     this.vainSearches.advance(now);
-    const { isFenced, replica } = this.#access;
-    const hasJoined = replica.cluster.isServing() || replica.cluster.isEnding();
-    // The rest reads and writes registers. Skip it if this node must not write (it is fenced or still joining), or if a
-    // partly merged large frame (the overlay) may still change homes.
-    if (isFenced || replica.overlay !== undefined || !hasJoined) return;
+    if (!mayWriteInBackground(this.#access.replica, this.#access, 'joined')) return;
     this.#sendRequest();
     for (const node of this.#requesters) this.#answerRequest(node);
     // Even for an empty set, `clear` allocates a table in V8's old generation.

@@ -10,6 +10,7 @@
 import { DEFAULT_ID_RETENTION_MS } from '../../../base/limits.js';
 import { WRITE_IDS } from '../../../base/protocol-version.js';
 import type { Access } from '../../writes/access.js';
+import { mayWriteInBackground } from '../../writes/background-writes.js';
 import type { Numbers } from '../../data-types/strings/numbers.js';
 import { Corrections } from './undoing/corrections.js';
 import { Duplicates } from './duplicates/duplicates.js';
@@ -119,14 +120,14 @@ export class WriteIds {
 
   /** The background work. @param now of a monotonic clock */
   run(now: number): void {
-    const { changes, cluster, overlay } = this.#access.replica;
+    const { changes, cluster } = this.#access.replica;
     if (this.#access.isFenced) return;
     this.#duplicates.update();
     if (this.#records.queues.size === 0) return;
     // While a member is away, blocks stay for long, so they should be full.
     if (cluster.isLinkedToAll()) this.#records.blockWriter.close();
     // Half a frame could show a page without the removal of its receipts.
-    if (overlay !== undefined || !(cluster.isServing() || cluster.isEnding())) return;
+    if (!mayWriteInBackground(this.#access.replica, this.#access, 'joined')) return;
     const isSweep = now >= this.#nextSweepAt;
     if (this.#stale.run(isSweep)) changes.requestStep();
     if (!isSweep && !this.#duplicates.hasNews) return;
