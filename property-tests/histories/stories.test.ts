@@ -25,6 +25,12 @@ const STORIES: readonly (readonly [string, Setting, string, string])[] = [
     'nothing',
   ],
   [
+    'fragment of a repair',
+    DOCUMENT,
+    'ann sets ringing for an hour with an id. ann increments. ann fails over to eu. ann deletes. bob sets ringing for an hour with an id',
+    '1, an hour',
+  ],
+  [
     'ended while a region is down',
     { ...REGISTER, nodes: THREE, lostNode: 'ap' },
     'ann sets ringing. ann fails over to eu. ann deletes with an id',

@@ -204,8 +204,11 @@ export class Judgement {
 
   /** Whether this is the last expiry of a place, and something is left there that it must end. */
   #mustExpire(causes: readonly Dots[]): boolean {
+    // "fragment of a repair": a twin's node may have written to the key before a repair removed the twin.
+    const removedAt = ({ actor, from, to }: Dots): number =>
+      this.#cell.changes.find((one) => one.actor === actor && !one.isLive && one.dot > to)?.dot ?? from;
     // "created anew": it must not end what the remover has written since.
-    const isNewer = ({ actor, dot }: Dot): boolean => causes.some((one) => one.actor === actor && one.from < dot);
+    const isNewer = ({ actor, dot }: Dot): boolean => causes.some((one) => one.actor === actor && removedAt(one) < dot);
     // "fragment"
     return this.#cell.isExpiry && this.#evidence.key.at(this.#cell.place)?.every(isNewer) !== true;
   }
