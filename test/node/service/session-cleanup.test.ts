@@ -1,9 +1,10 @@
 /** Tests that the cleanup after many ended sessions is spread over several turns of the event loop. */
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { SessionClosing } from '../../../src/node/service/session-closing.js';
 import { ShareRemoval } from '../../../src/node/service/share-removal.js';
 import { NO_TIME } from '../../../src/base/steps.js';
 import { ManualTimers } from '../manual-timers.js';
+import { closeSessionsPromptly } from './prompt-closing.js';
 
 it('failed removals of shares use up a time slice', async () => {
   const timers = new ManualTimers();
@@ -26,22 +27,17 @@ const aSession = (id, deleteWindow) => ({ id, isClosedHere: true, close: vi.fn()
 
 it('sessions with few sums use up a time slice', async () => {
   let removed = 0;
-  // Each removal takes a millisecond.
-  const clock = vi.spyOn(performance, 'now').mockImplementation(() => removed);
-  onTestFinished(() => clock.mockRestore());
   const timers = new ManualTimers();
   const closing = new SessionClosing(aStore(() => true) as never, timers, {} as never, 100);
   for (let i = 0; i < 10; i++) closing.close(aSession(i, () => removed++) as never);
   timers.pass(0);
-  await new Promise(setImmediate);
+  closing.run(NO_TIME);
   expect(removed).toBe(1);
   await vi.waitFor(() => expect([removed, timers.size]).toEqual([10, 0]));
 });
 
-it('the removal of a session is repeated if it fails', async ({ onTestFinished }) => {
-  // No time slice may end early.
-  const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
-  onTestFinished(() => clock.mockRestore());
+it('the removal of a session is repeated if it fails', () => {
+  closeSessionsPromptly();
   const timers = new ManualTimers();
   const remove = vi.fn().mockImplementationOnce(() => {
     throw new Error('failed');
@@ -49,8 +45,6 @@ it('the removal of a session is repeated if it fails', async ({ onTestFinished }
   const closing = new SessionClosing(aStore(() => true) as never, timers, { reportTask: vi.fn() } as never, 100);
   closing.close(aSession('one', remove) as never);
   timers.pass(0);
-  await new Promise(setImmediate);
   timers.pass(1000);
-  await new Promise(setImmediate);
   expect([remove.mock.calls.length, timers.size]).toEqual([2, 0]);
 });
