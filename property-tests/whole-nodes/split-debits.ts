@@ -39,9 +39,23 @@ export class SplitDebits {
       // The partition may have moved to another split node.
       for (const process of world.running.filter(({ layout }) => layout === world.plan.partitions))
         if (await this.#debit(process, balance.key)) return undefined;
+      if (this.#hasMovedToLoneCopy(name, balance.key)) return undefined;
       return `${name} refuses a covered debit during a split`;
     });
     world.noteTrial('debit in a split');
+  }
+
+  /** A copy without peers cannot reserve the rights that it has received, but they must have reached it. */
+  #hasMovedToLoneCopy(name: string, key: string): boolean {
+    const { loop, plan, program, running } = this.#world;
+    const copyAt = (process: Process): Holding | undefined =>
+      holdingsOf(process).find(({ partition }) => partition === process.partitions?.of(key));
+    const [holder, ...others] = running.filter((one) => one.layout === plan.partitions && copyAt(one) !== undefined);
+    if (holder === undefined || holder.name === name || others.length > 0) return false;
+    const { receivedRights } = program.import('crdt/bounded/bounded-rights.js');
+    const { cells, self, slots } = copyAt(holder)!.parts.engine.replica;
+    const received = (cell: number): number => receivedRights(slots, cells.head(cell), self, 'down');
+    return loop.inspect(holder, () => cells.cellsOfKey(key).some((cell) => received(cell) >= CREDIT / 10));
   }
 
   #debit(process: Process, key: string): Promise<boolean> {

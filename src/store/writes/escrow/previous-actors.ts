@@ -83,7 +83,12 @@ export class PreviousActors {
     const hasNotices = this.notices.confirmEarlier();
     this.#areFinal = this.#replica.cluster.confirmEarlierWrites() && hasNotices && !this.#evicted.awaitsOwnCompany;
     if (this.#areFinal) consultWitnesses(this.#replica);
-    if (this.#areFinal || this.hasGivenNotice || !this.#replica.cluster.isServing()) return this.#areFinal;
+    return this.#areFinal || (this.#replica.cluster.isServing() && this.claimLimits());
+  }
+
+  /** Takes the limits that the last process has left, and its rights under a notice. Returns whether it has got any. */
+  claimLimits(): boolean {
+    if (!this.isPending || this.hasGivenNotice) return false;
     const hadLimits = this.#limitsLeftBy !== undefined;
     this.#limitsLeftBy ??= this.#replica.spendingRecord?.claimLimits();
     if (this.#limitsLeftBy === undefined) return false;

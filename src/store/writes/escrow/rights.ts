@@ -479,10 +479,14 @@ export class Rights {
   handOver(): void {
     if (this.#writer.isFenced) return;
     this.#initialRights.handOver();
+    // After a split, a copy can begin to leave in the step in which it becomes ready, before `run` has claimed them.
+    this.#previousActors.claimLimits();
     // Prefer members that will stay. Temporary members can end at any time, so they are the last resort.
-    const { cluster } = this.#replica;
-    const lasting = cluster.receiversOfRights('lasting');
-    this.#handover.giveAllRights(lasting.length > 0 ? lasting : cluster.receiversOfRights());
+    // Of those, prefer the ones that can use the rights now. During a split, the nodes of the old layout cannot.
+    const { actors, cluster } = this.#replica;
+    const [lasting, away] = [cluster.receiversOfRights('lasting'), cluster.unreachable()];
+    const reachable = lasting.filter((actor) => !away.includes(actors.get(actor).node));
+    this.#handover.giveAllRights([reachable, lasting].find((some) => some.length > 0) ?? cluster.receiversOfRights());
     const logged = this.#hasCounters && this.#previousActors.isPending ? intactProcesses(this.#replica) : [];
     const intact = logged.filter((one) => this.splitNotices.areLoggedAfter(one));
     if (intact.length > 0 && this.splitNotices.confirmEarlier() && this.#writer.gate.tryUse(RIGHTS_RECORDS))
