@@ -25,6 +25,12 @@ const STORIES: readonly (readonly [string, Setting, string, string])[] = [
     'nothing',
   ],
   [
+    'redelivered removal',
+    REGISTER,
+    'ann deletes with an id. ann sets ringing. ann fails over to eu. ann deletes. ann deletes with an id',
+    'nothing',
+  ],
+  [
     'fragment of a repair',
     DOCUMENT,
     'ann sets ringing for an hour with an id. ann increments. ann fails over to eu. ann deletes. bob sets ringing for an hour with an id',

@@ -26,6 +26,8 @@ import { type Evidence, Judgement, type Overwrite, type Twins } from './superses
 import { type CellVersions, type Change, type Place, removeVersion, versionsAt } from '../../../data-types/versions.js';
 
 const CELLS_PER_STEP = 1000;
+/** Of one place by one client. Each makes the judgement of the place slower. */
+const MAX_REMOVALS = 8;
 
 type StoredTwin = readonly [actor: string, to: number, execution: StoredExecution];
 export type StoredOverwrite = readonly [
@@ -40,8 +42,8 @@ interface Entry {
   readonly id: string;
   readonly place: Place;
   /**
-   * The last overwrite and the last removal of each session at each actor, which cover the earlier ones. An overwrite does
-   * not cover a removal, because it may turn out to be a duplicate ("redelivered after the end").
+   * Of each session at each actor, the last overwrite, which covers the earlier ones, and the removals. No later write covers
+   * a removal, because it may turn out to be a duplicate ("redelivered after the end", "redelivered removal").
    */
   readonly overwrites: Map<string, Overwrite & { readonly record: IdRecord }>;
   readonly twins: Map<IdRecord, Twins>;
@@ -55,8 +57,11 @@ interface MovedSession {
   readonly judged: Map<number, { lastWrite: number; readonly dots: Map<number, number> }>;
 }
 
-function writerOf({ actor, subject }: IdRecord, isRemoval: boolean): string {
-  return `${actor} ${subject} ${isRemoval}`;
+/** Where an entry keeps an overwrite. Beyond MAX_REMOVALS, each further removal takes the place of the one before. */
+function keyIn({ overwrites }: Entry, { actor, subject }: IdRecord, isRemoval: boolean): string {
+  let n = isRemoval ? 1 : 0;
+  while (isRemoval && n < MAX_REMOVALS && overwrites.has(`${actor} ${subject} ${n}`)) n++;
+  return `${actor} ${subject} ${n}`;
 }
 
 function idOf({ actor, to }: Pick<Execution, 'actor' | 'to'>): string {
@@ -206,8 +211,7 @@ export class StaleVersions {
     this.#twins.forget(record);
     this.#overwrites.forget(record);
     for (const entry of this.#entriesOf.get(record) ?? []) {
-      for (const writer of [writerOf(record, false), writerOf(record, true)])
-        if (entry.overwrites.get(writer)?.record === record) entry.overwrites.delete(writer);
+      for (const [key, one] of entry.overwrites) if (one.record === record) entry.overwrites.delete(key);
       entry.twins.delete(record);
       if (entry.overwrites.size + entry.twins.size > 0 || this.#entries.get(entry.id) !== entry) continue;
       this.#entries.delete(entry.id);
@@ -279,10 +283,10 @@ export class StaleVersions {
       this.#overwrites.add(record, execution, true);
       judged.lastWrite = Math.max(judged.lastWrite, write);
       for (const place of placesIn(places)) {
-        const { overwrites } = this.#entryFor(record, place);
-        const writer = writerOf(record, /* isRemoval */ !execution.mayHaveWrittenWithin(place));
-        if (write > (overwrites.get(writer)?.write ?? 0))
-          overwrites.set(writer, { execution, trails: session.trails, write, isRepetition, record });
+        const entry = this.#entryFor(record, place);
+        const key = keyIn(entry, record, /* isRemoval */ !execution.mayHaveWrittenWithin(place));
+        if (write > (entry.overwrites.get(key)?.write ?? 0))
+          entry.overwrites.set(key, { execution, trails: session.trails, write, isRepetition, record });
       }
     }
   }
