@@ -14,14 +14,12 @@ interface Chunk {
 /** Modules of the engine's layers that clients and commands need too. They must not load the whole engine for them. */
 const SHARED = [
   'crdt/crdt',
-  'crdt/escrow-parts',
+  'crdt/bounded/escrow-parts',
   'crdt/own-names',
   'crdt/schema',
   'crdt/settings',
   'store/features/collections/key-parts',
   'store/features/collections/schema',
-  'store/export/json-text',
-  'store/export/json-value',
   'store/features/totals/totals-request',
   'sync/scrub/name-list',
 ];
