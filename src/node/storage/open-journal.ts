@@ -70,6 +70,8 @@ export class OpenJournal {
   #markedAt = Number.NEGATIVE_INFINITY;
   /** The records of `encodeAhead`, with which the result of the next `encode` begins. */
   #ahead: { parts: Uint8Array[]; bytes: number } = { parts: [], bytes: 0 };
+  /** What `encodeAhead` has failed with, such as an unreadable spill file. The group then lacks a cell, and must not end. */
+  #failure: Error | undefined;
 
   private constructor(
     number: number,
@@ -145,6 +147,7 @@ export class OpenJournal {
    * the records form a chain.
    */
   encode(budgetMs: number, now: () => number): EncodedChanges {
+    if (this.#failure !== undefined) throw this.#failure;
     const { writer } = this;
     const began = now();
     // A budget of 8 ms, twice the usual one, permits 8 MiB, and a last step with the cells of two slices. One of
@@ -184,6 +187,15 @@ export class OpenJournal {
    * checkpoint is never older than the file that it replaces. Returns whether it could continue now.
    */
   encodeAhead(hasTime: HasTime, now: () => number): boolean {
+    try {
+      return this.#failure === undefined && this.#fillAhead(hasTime, now);
+    } catch (error) {
+      this.#failure = error as Error;
+      return false;
+    }
+  }
+
+  #fillAhead(hasTime: HasTime, now: () => number): boolean {
     const ahead = this.#ahead;
     do {
       const message = ahead.bytes < MAX_AHEAD_BYTES ? this.writer.nextOfFirstPass(now(), AHEAD_SLICES) : undefined;

@@ -221,8 +221,9 @@ export class JournalWriter {
    */
   nextOfFirstPass(now: number, slices: number): Uint8Array | undefined {
     const transfer = this.#transfer;
-    if (transfer === undefined || transfer.isRepeating || transfer.remaining <= this.#maxCells()) return undefined;
+    if (transfer === undefined || transfer.isRepeating) return undefined;
     if (this.hasQueuedMessages || this.#replica.unmergedCells > 0 || this.#hasUnrecordedRemovals) return undefined;
+    if (transfer.prepareLastStep(this.#maxCells(), this.#chunkBytes)) return undefined;
     return this.#encodeChunk(transfer, now, slices);
   }
 

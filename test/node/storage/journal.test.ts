@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { extent } from '../../../property-tests/runs.js';
+import { MerganserError } from '../../../src/base/error.js';
 import { finish, type Steps } from '../../../src/base/steps.js';
 import { Folder } from '../../../src/node/storage/disk.js';
 import { BulkSend } from '../../../src/sync/bulk/bulk-send.js';
@@ -318,6 +319,41 @@ describe('a checkpoint', () => {
     expect(journal.status).toMatchObject({ checkpoint: undefined, problem: undefined });
     const restarted = (await Machine.start(disk.restarted())).store;
     expect([restarted.counter('calls 0').value(), restarted.replica.keyCounts.total]).toEqual([2, 20_000]);
+  });
+
+  it('continues a few long logs in the background', async () => {
+    const machine = await Machine.start(new FailingDisk(Random.seeded(1)), { checkpointBytes: 0 });
+    await machine.settle();
+    for (let i = 0; i < 400; i++) machine.store.log(`calls ${i % 2}`, { cap: 200 }).append(`${i}`.padEnd(10_000));
+    await machine.journal.save();
+    await machine.turn();
+    expect(machine.journal.status.checkpoint).toBeDefined();
+    const chunks = vi.spyOn(BulkSend.prototype, 'encodeChunk');
+    onTestFinished(() => chunks.mockRestore());
+    // The timers of the journal do not fire here.
+    await vi.waitFor(() => expect(chunks.mock.calls.length).toBeGreaterThan(2));
+  });
+
+  it('reports a read that fails in the background, and then begins again', async () => {
+    const disk = new FailingDisk(Random.seeded(1));
+    const machine = await Machine.start(disk, { checkpointBytes: 0 });
+    const { journal } = machine;
+    await machine.settle();
+    fill(machine, 20_000);
+    await journal.save();
+    await machine.turn();
+    const { encodeChunk } = BulkSend.prototype;
+    const chunks = vi.spyOn(BulkSend.prototype, 'encodeChunk').mockImplementationOnce(function (...all) {
+      encodeChunk.apply(this, all);
+      throw new MerganserError('DISK_FAILED', 'cannot read a spilled value');
+    });
+    onTestFinished(() => chunks.mockRestore());
+    await vi.waitFor(() => expect(chunks).toHaveBeenCalled());
+    await machine.turn();
+    expect(journal.status.problem).toContain('cannot read a spilled value');
+    expect(await journal.save()).toBe(true);
+    await machine.settle();
+    expect((await Machine.start(disk.restarted())).store.replica.keyCounts.total).toBe(20_000);
   });
 });
 
