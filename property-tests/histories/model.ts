@@ -89,7 +89,10 @@ class Model {
     if (later.some(({ removed }) => removed.includes(field))) return false;
     // Its own node's expiry counts, and a concurrent one can only extend that. A document without one takes any.
     const own = this.#latestExpiries(this.#effects.filter((one) => isInLine(one, version)));
-    const lasting = own.filter((one) => !hasPassed(one));
+    // A renewal does not bring back a field that had expired before it, while a concurrent write kept the key.
+    const isLate = ({ past, found }: Effect): boolean =>
+      hasPassed(version) && past.has(version) && !(field in found.fields);
+    const lasting = own.filter((one) => !hasPassed(one) && !isLate(one));
     const isRenewed = lasting.some((one) => one.past.has(version) && !this.#isOverruled(one));
     if (isRenewed) return true;
     const mayHaveEnded = this.#effects.some(

@@ -31,6 +31,12 @@ const STORIES: readonly (readonly [string, Setting, string, string])[] = [
     'nothing',
   ],
   [
+    'redelivered after many removals',
+    REGISTER,
+    `ann deletes with an id. ann fails over to eu. ${'ann sets in. ann deletes. '.repeat(7)}ann fails over to us. ann sets ringing. ann fails over to eu. ann deletes. ann deletes with an id`,
+    'nothing',
+  ],
+  [
     'fragment of a repair',
     DOCUMENT,
     'ann sets ringing for an hour with an id. ann increments. ann fails over to eu. ann deletes. bob sets ringing for an hour with an id',
@@ -187,6 +193,18 @@ const STORIES: readonly (readonly [string, Setting, string, string])[] = [
     DOCUMENT,
     'ann sets ringing. ann fails over to eu. ann updates to answered with an id. ann sets in. ann fails over to us. ann updates to answered with an id',
     'sales answered, never',
+  ],
+  [
+    'renewed beside a twin',
+    { ...DOCUMENT, nodes: THREE },
+    'ann sets ringing for an hour, resent to eu. ann fails over to ap. ann sets held for seconds. seconds pass. us meets ap. bob renews',
+    'sales ringing, an hour',
+  ],
+  [
+    'renewed beside a twin, at its own node',
+    { ...DOCUMENT, nodes: THREE },
+    'ann sets ringing for an hour, resent to eu. ann fails over to ap. ann sets ringing for an hour, resent to eu. ann sets held for seconds. bob renews. seconds pass',
+    'sales ringing, an hour',
   ],
   [
     'renewed twin',

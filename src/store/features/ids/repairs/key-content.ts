@@ -48,10 +48,15 @@ export class KeyContent {
     return this.#expiries().length > 0;
   }
 
-  /** Whether somebody has set an expiry, or "never", and has so replaced all the known ones. */
-  isRenewed(isKnown: (expiry: Dot) => boolean): boolean {
+  /** Whether somebody has set an expiry, or "never", in place of the known one of some version. */
+  isRenewed(isKnown: (write: Dot) => boolean): boolean {
     const expiries = this.#expiries();
-    return expiries.length > 0 && !expiries.some(isKnown);
+    const known = expiries.filter(isKnown);
+    if (known.length === expiries.length) return false;
+    // "renewed beside a twin": with three nodes, a renewal replaces only the expiries that have reached its node.
+    const hasLostExpiry = (one: Dot): boolean => isKnown(one) && !known.some(({ actor }) => actor === one.actor);
+    const versions = this.#fields.flatMap(({ changes }) => changes.filter(({ isLive }) => isLive));
+    return known.length === 0 || versions.some(hasLostExpiry);
   }
 
   get #fields(): readonly CellVersions[] {

@@ -57,11 +57,12 @@ interface MovedSession {
   readonly judged: Map<number, { lastWrite: number; readonly dots: Map<number, number> }>;
 }
 
-/** Where an entry keeps an overwrite. Beyond MAX_REMOVALS, each further removal takes the place of the one before. */
+/** Where an entry keeps an overwrite. A removal takes a free place, or else that of the earliest removal. */
 function keyIn({ overwrites }: Entry, { actor, subject }: IdRecord, isRemoval: boolean): string {
-  let n = isRemoval ? 1 : 0;
-  while (isRemoval && n < MAX_REMOVALS && overwrites.has(`${actor} ${subject} ${n}`)) n++;
-  return `${actor} ${subject} ${n}`;
+  if (!isRemoval) return `${actor} ${subject}`;
+  const keys = Array.from({ length: MAX_REMOVALS }, (_, n) => `${actor} ${subject} ${n}`);
+  const writeAt = (key: string): number => overwrites.get(key)?.write ?? 0;
+  return keys.reduce((earliest, key) => (writeAt(key) < writeAt(earliest) ? key : earliest));
 }
 
 function idOf({ actor, to }: Pick<Execution, 'actor' | 'to'>): string {
