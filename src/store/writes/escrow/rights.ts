@@ -480,10 +480,10 @@ export class Rights {
     if (this.#writer.isFenced) return;
     this.#initialRights.handOver();
     // After a split, a copy can begin to leave in the step in which it becomes ready, before `run` has claimed them.
-    this.#previousActors.claimLimits();
+    const { actors, cluster } = this.#replica;
+    if (cluster.isServing() || cluster.isEnding()) this.#previousActors.claimLimits();
     // Prefer members that will stay. Temporary members can end at any time, so they are the last resort.
     // Of those, prefer the ones that can use the rights now. During a split, the nodes of the old layout cannot.
-    const { actors, cluster } = this.#replica;
     const [lasting, away] = [cluster.receiversOfRights('lasting'), cluster.unreachable()];
     const reachable = lasting.filter((actor) => !away.includes(actors.get(actor).node));
     this.#handover.giveAllRights([reachable, lasting].find((some) => some.length > 0) ?? cluster.receiversOfRights());
