@@ -147,6 +147,11 @@ it('a joining node shows the agents of a member that only its peer cannot reach'
     expect(await shownAt(world, joiner)).toEqual([10, 2]);
   }));
 
+it('a new copy of a partition revives no agent, although its only peer has restarted', async () => {
+  const plan = { workloads: ['billing', 'admissions', 'deadAgents'] };
+  expect(await runNodeSeed(363, newStatistics(), { program, lines: 60, plan })).toBeUndefined();
+});
+
 it.each(seeds(extent(3, 100)))('no start revives the agent of a dead node, with seed %i', async (seed) => {
   const plan = { workloads: ['deadAgents'] };
   expect(await runNodeSeed(seed, newStatistics(), { program, lines: 60, plan })).toBeUndefined();

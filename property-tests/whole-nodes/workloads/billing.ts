@@ -34,14 +34,19 @@ function doIdsLast(world: World): boolean {
   return !excuse(world, 'forgotten id', world.plan.idRetentionMs < DEFAULT_ID_RETENTION_MS);
 }
 
-function book(db: Database, account: string, id: string): Promise<unknown> {
+/** Short, to provoke retries. But a first write may have to connect to its partition, which takes several round trips. */
+function timeoutOfBookings({ plan }: World): number {
+  return Math.max(TIMEOUT_MS, 15 * plan.networkMs);
+}
+
+function book(world: World, db: Database, account: string, id: string): Promise<unknown> {
   return db.transaction(
     (tx) => {
       tx.set(keyOf(account, 'booked')).add(id);
       for (const name of ['to take', 'to invoice'] as const)
         tx.counter(keyOf(account, name)).increment(Number.parseInt(id, 10));
     },
-    { id, timeout: TIMEOUT_MS },
+    { id, timeout: timeoutOfBookings(world) },
   );
 }
 
@@ -52,8 +57,8 @@ async function runSwitch(world: World, account: string): Promise<void> {
   let calls = 0;
   client.repeat(1_500, async () => {
     const id = `${random.between(1, 99)} #${++calls}`;
-    await outcomeOf(world, `book ${id} for ${account}`, book(db, account, id));
-    if (doIdsLast(world) && random.chance(10)) await outcomeOf(world, `book ${id} again`, book(elsewhere, account, id));
+    await outcomeOf(world, `book ${id} for ${account}`, book(world, db, account, id));
+    if (doIdsLast(world) && random.chance(10)) await outcomeOf(world, `book ${id} again`, book(world, elsewhere, account, id));
   });
 }
 

@@ -447,7 +447,7 @@ export class NodeParts {
   /** The last part of each step of the driver. */
   #finishStep(): void {
     const now = this.driver.now();
-    this.pastShares.judge(this.replicator.membership, now);
+    this.pastShares.judge(this.replicator.membership, now, this.host?.isLongDown);
     this.endpoints.sendChanges();
     this.partitions?.step();
     this.waits.check();

@@ -122,6 +122,8 @@ export interface CopyHost {
   knowsAllCopies(this: void): boolean;
   /** Whether the node of another copy is up, and still has that copy. */
   isKnownAlive(this: void, copy: Member): boolean;
+  /** Whether the node of another copy has been down for longer than the grace period. */
+  isLongDown(this: void, copy: Member): boolean;
   /** Whether no unknown copy can have writes of an earlier run of this one. Such a copy would be refused for ever. */
   mayReuseActor(this: void): boolean;
   /** Whether a node keeps a copy that this one has not met, or may keep one after a split. */

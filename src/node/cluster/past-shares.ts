@@ -3,7 +3,7 @@
  * rightly count for the grace period (base/node-states.ts); those of a longer past must not. A run is *past* if
  *
  *   - the data folder or backup that has its writes is old;
- *   - its grace period has ended at this node; or
+ *   - its grace period has ended at this node, which may be older than this copy of a partition; or
  *   - a peer reports that it has been down for a grace period (sync/membership/absences.ts).
  *
  * The file `members` records which runs are past, because the next process may not reach a peer that knows.
@@ -11,6 +11,7 @@
 import { assert } from '../../base/assert.js';
 import { toMilliseconds } from '../../base/hlc.js';
 import type { Replica } from '../../store/replica/replica.js';
+import type { Member } from '../../sync/membership/member.js';
 import type { Membership } from '../../sync/membership/membership.js';
 import { ALIVE_MARK_MS } from '../storage/alive-mark.js';
 import type { MemberFile, SavedMembers } from '../storage/member-file.js';
@@ -58,14 +59,19 @@ export class PastShares {
     members.pastRuns = runs;
   }
 
-  /** Decides which runs are past. Call it in each step, before subscribers get the changes. */
-  judge({ absences, members }: Membership, now: number): void {
+  /**
+   * Decides which runs are past. Call it in each step, before subscribers get the changes.
+   * @param isLongDown for the copy of a partition, the verdict of its node
+   */
+  judge({ absences, members }: Membership, now: number, isLongDown?: (member: Member) => boolean): void {
     const { actors, node: self } = this.#replica;
     const { nodes } = actors;
     for (const { incarnation, since } of this.#isQuickRestart ? [] : absences.ownEarlierRuns)
       if (this.#readyAt === undefined && now - since >= this.#graceMs) nodes.presumeEnded(self, incarnation);
-    for (const { node, incarnation, down, reportedDownAt, wasConnected } of members.others()) {
-      const isPast = (down && !nodes.lingers(node, incarnation)) || now - (reportedDownAt ?? now) > this.#graceMs;
+    for (const member of members.others()) {
+      const { node, incarnation, down, reportedDownAt, wasConnected } = member;
+      const isReported = now - (reportedDownAt ?? now) > this.#graceMs || (!wasConnected && isLongDown?.(member) === true);
+      const isPast = (down && !nodes.lingers(node, incarnation)) || isReported;
       const isUp = !down && (wasConnected || now - (this.#readyAt ?? now) > DETECTION_MS);
       if (isPast) this.#notePast(node, incarnation);
       else if (isUp && nodes.presumedEnded.get(node) === incarnation) this.#noteRunning(node);

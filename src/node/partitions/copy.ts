@@ -245,6 +245,12 @@ export class Copy {
     return itsNode?.down === false && itsNode.incarnation < other.incarnation && !this.#isReportedGone(other);
   }
 
+  #isLongDown({ node }: Member): boolean {
+    const { engine, replicator } = this.#context.host;
+    const itsNode = replicator.membership.members.get(node);
+    return itsNode?.down === true && engine.replica.actors.nodes.isPresumedEnded(node, itsNode.incarnation);
+  }
+
   async #takeDataOf(previous: Copy): Promise<void> {
     const backup = writeBackup(previous.parts.engine.replica, this.node.cluster, undefined);
     await restoreBackup(this.parts.engine, new StreamedFile(backup), undefined, { isOwnData: true });
@@ -269,6 +275,7 @@ export class Copy {
       mayReuseActor: () => this.#reachesAllCopies(),
       mayLackMembers: () => this.#awaitsEndOfSplit() || this.#hasUnmetCopy(KEEPERS),
       isKnownAlive: (other) => this.#isKnownAlive(other),
+      isLongDown: (other) => this.#isLongDown(other),
       keepShares: () => this.#keepShares(),
       blocker: () => this.#blocker(),
       knowsAllCopies: () => (this.#knowsAllCopies ||= this.#hasMetAllCopies()),
