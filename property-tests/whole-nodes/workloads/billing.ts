@@ -58,7 +58,8 @@ async function runSwitch(world: World, account: string): Promise<void> {
   client.repeat(1_500, async () => {
     const id = `${random.between(1, 99)} #${++calls}`;
     await outcomeOf(world, `book ${id} for ${account}`, book(world, db, account, id));
-    if (doIdsLast(world) && random.chance(10)) await outcomeOf(world, `book ${id} again`, book(world, elsewhere, account, id));
+    if (doIdsLast(world) && random.chance(10))
+      await outcomeOf(world, `book ${id} again`, book(world, elsewhere, account, id));
   });
 }
 

@@ -70,7 +70,8 @@ export class PastShares {
       if (this.#readyAt === undefined && now - since >= this.#graceMs) nodes.presumeEnded(self, incarnation);
     for (const member of members.others()) {
       const { node, incarnation, down, reportedDownAt, wasConnected } = member;
-      const isReported = now - (reportedDownAt ?? now) > this.#graceMs || (!wasConnected && isLongDown?.(member) === true);
+      const isReported =
+        now - (reportedDownAt ?? now) > this.#graceMs || (!wasConnected && isLongDown?.(member) === true);
       const isPast = (down && !nodes.lingers(node, incarnation)) || isReported;
       const isUp = !down && (wasConnected || now - (this.#readyAt ?? now) > DETECTION_MS);
       if (isPast) this.#notePast(node, incarnation);

@@ -342,7 +342,7 @@ describe('a checkpoint', () => {
     fill(machine, 20_000);
     await journal.save();
     await machine.turn();
-    const { encodeChunk } = BulkSend.prototype;
+    const encodeChunk = Reflect.get(BulkSend.prototype, 'encodeChunk');
     const chunks = vi.spyOn(BulkSend.prototype, 'encodeChunk').mockImplementationOnce(function (...all) {
       encodeChunk.apply(this, all);
       throw new MerganserError('DISK_FAILED', 'cannot read a spilled value');
