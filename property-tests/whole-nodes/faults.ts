@@ -6,7 +6,7 @@ import { hasCode, type Process, regionOf, type World } from './world.js';
 
 const MAX_NODES = 6;
 /** A silent node counts as down by then. */
-const DOWN_MS = 9_000;
+export const DOWN_MS = 9_000;
 /** A node notices by then that it is full. */
 const MEASURED_MS = 1_500;
 /** The usual size of a data folder. */
@@ -264,7 +264,7 @@ function restart(world: World, { name }: Process, ms: number): void {
   world.loop.after(ms, () => world.processes.has(name) && world.start(name), world.loop.operator);
 }
 
-function cut(world: World, one: readonly string[], other: readonly string[], ms: number): void {
+export function cut(world: World, one: readonly string[], other: readonly string[], ms: number): void {
   const groups = [one, other] as const;
   world.say(`CUT ${one.join(' ')} | ${other.join(' ')} for ${ms} ms`);
   if (other.some((name) => world.processes.has(name))) world.incidents.note('cut', one, ms, other);

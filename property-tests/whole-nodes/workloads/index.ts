@@ -5,6 +5,7 @@ import { billing } from './billing.js';
 import { calls } from './calls/index.js';
 import { credit } from './credit.js';
 import { admissions } from './debits.js';
+import { deletions } from './deletions.js';
 import { embedded } from './embedded.js';
 import { filler } from './filler.js';
 import { deadAgents, gauges, visitors } from './gauges.js';
@@ -37,7 +38,7 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
 };
 
 /** These run only if a plan names them, because they need its regions and faults. */
-const AIMED: Readonly<Record<string, Workload>> = { credit, deadAgents };
+const AIMED: Readonly<Record<string, Workload>> = { credit, deadAgents, deletions };
 
 /** Each seed omits some, which makes it cheaper and leaves nodes idle at other moments. */
 export function chooseWorkloads(world: World): Workload[] {
