@@ -175,7 +175,7 @@ async function ofWallboards(boards: number, crowd: CrowdRole = 'crowd'): Promise
     figure('wait of a writer, p99', 'writeMs', 'ms', nats?.writeMs),
     figure('age of a value when it is shown, p99', 'ageMs', 'ms'),
     figure('from a write until it is shown, p99', 'lagMs', 'ms', nats && 2 * nats.lagMs),
-    figure('CPU time of the server', 'cpuPercent', '% of a core', nats?.cpuPercent),
+    figure('CPU time of the server', 'cpuPercent', '% of a core', nats && nats.cpuPercent / 2),
     figure('CPU time of the boards', 'boardsCpuPercent', '% of a core'),
     figure('memory of the server above idle', 'memoryMb', 'MB', nats && 2 * nats.memoryMb),
   ];
