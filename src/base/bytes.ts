@@ -88,10 +88,10 @@ export class Writer {
    * Like `finish` followed by `restart`, but returns a view of a large buffer instead of a copy. Use it only for
    * short-lived content, because the view keeps the whole buffer in memory.
    */
-  take(): Uint8Array {
+  take(keptBytes: number = KEPT_BYTES): Uint8Array {
     const content =
-      !IN_PAGE && this.#buffer.length > KEPT_BYTES ? this.#buffer.subarray(0, this.#length) : this.finish();
-    this.restart();
+      !IN_PAGE && this.#buffer.length > keptBytes ? this.#buffer.subarray(0, this.#length) : this.finish();
+    this.restart(keptBytes);
     return content;
   }
 

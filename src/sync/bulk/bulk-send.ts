@@ -70,6 +70,10 @@ import { COMMIT } from '../wire/message.js';
 import { writeActors } from '../wire/actor-numbers.js';
 import type { MemoryPort } from '../options.js';
 
+/** Reused for all chunks of all transfers, because a new writer would allocate several times the size of a chunk. */
+const sharedWriter = new Writer();
+const KEPT_BYTES = 1 << 20;
+
 /**
  * The largest number of rounds. Under a steady write load, only the first rounds get shorter, so further rounds would
  * not help.
@@ -163,8 +167,6 @@ export class BulkSend {
   /** From stage 2 on: long cell → the writes that its parts contain, so that a later round sends only newer writes. */
   readonly #writesOfLongCells = new Map<number, VersionVector>();
 
-  /** Reused for all chunks, because a new writer would allocate several times the size of a chunk. */
-  readonly #writer = new Writer();
   /** The version vector in the previous chunk. The next chunk's vector is delta-encoded against it. */
   #lastChunkVector = new VersionVector();
   /** The chunks in flight, oldest first. `resume` sends their cells again if they were lost with the link. */
@@ -279,8 +281,8 @@ export class BulkSend {
     applied?: VersionVector,
   ): Uint8Array | undefined {
     const replica = this.#replica;
-    const w = this.#writer;
-    w.restart();
+    const w = sharedWriter;
+    w.restart(KEPT_BYTES);
     // `writeChunkStart` modifies the reference. Pass a copy, because the chunk is discarded if it stays empty.
     const reference = this.#lastChunkVector.clone();
     const start = { epoch, seq, index: this.chunks };
@@ -297,7 +299,7 @@ export class BulkSend {
     this.base.join(peerVector);
     if (cells.length === 0) return undefined;
     this.#lastChunkVector = reference;
-    const message = w.take();
+    const message = w.take(KEPT_BYTES);
     this.#unconfirmed.push({ index: this.chunks++, bytes: message.length, cells: Int32Array.from(cells) });
     this.unconfirmedBytes += message.length;
     this.#sent.cells += cells.length;
@@ -323,9 +325,9 @@ export class BulkSend {
   /** Fills a chunk, and returns its cells. The first part of a long cell ends the chunk. */
   #writeNextCells(encoder: CellEncoder, peerVector: VersionVector, bytes: number, maxCells: number): number[] {
     const cells: number[] = [];
-    const endLength = this.#writer.length + bytes;
+    const endLength = sharedWriter.length + bytes;
     const skipLimit = this.#cursor.skipped + SKIPPED_PER_CHUNK;
-    for (let left = maxCells; left > 0 && this.#writer.length < endLength && encoder.rest === undefined; left--) {
+    for (let left = maxCells; left > 0 && sharedWriter.length < endLength && encoder.rest === undefined; left--) {
       const cell = this.#takeLongCell() ?? this.#cursor.next(skipLimit);
       if (cell === NO_CELL) break;
       if (this.#writeCell(encoder, cell, peerVector)) cells.push(cell);
@@ -361,7 +363,7 @@ export class BulkSend {
     if (peerHas !== undefined) sentWrites?.join(peerHas);
     const omitted = sentWrites ?? peerHas;
     // Resend a cell even if the peer has its latest change from elsewhere, to replace the version that it has staged.
-    const start = this.#writer.length;
+    const start = sharedWriter.length;
     const isWritten = encoder.write(cell, omitted, /* isRequired */ wasSent);
     if (!isWritten) return false;
     this.#inChunk.add(cell);
@@ -369,7 +371,7 @@ export class BulkSend {
     if (rest !== undefined) this.#partlySent = { cell, rest };
     // A cell is long if it is divided now, was divided before, or was queued by `prepareLastStep`.
     const isLong = rest !== undefined || sentWrites !== undefined || this.#everQueued.has(cell);
-    const isWorthDeltas = this.#writer.length - start > RESENT_BYTES && this.#replica.type(cell).divide !== undefined;
+    const isWorthDeltas = sharedWriter.length - start > RESENT_BYTES && this.#replica.type(cell).divide !== undefined;
     if (isLong || isWorthDeltas) this.#recordSentWrites(cell);
     return true;
   }

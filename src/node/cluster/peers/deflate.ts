@@ -25,9 +25,12 @@ const TURN_BYTES = 4 << 20;
 const SAMPLES = 8;
 const MIN_SAVING = 0.1;
 const SKIP_COUNT = 256;
-/** Bounds for the size of zlib's buffers, in bytes. There is a maximum because a peer may announce a wrong length. */
+/**
+ * Bounds for the size of zlib's buffers, in bytes. Only a full collection frees zlib's object with its last buffer, so
+ * large buffers would make those collections frequent.
+ */
 const MIN_CHUNK = 64;
-const MAX_CHUNK = 64 << 10;
+const MAX_CHUNK = 8 << 10;
 
 export class Deflation implements Compression {
   readonly hasZstd: boolean = HAS_ZSTD;
@@ -47,7 +50,6 @@ export class Deflation implements Compression {
     return (message) => {
       if (!this.#compressesOutgoing || message.length < MIN_MESSAGE_BYTES) return undefined;
       if (savings.consumeSkip() || !this.#trySpend(message.length)) return undefined;
-      // Only a full collection frees zlib's object with its last chunk, so large chunks make those frequent.
       const chunkSize = Math.max(MIN_CHUNK, Math.min(Math.ceil(message.length / 8), MAX_CHUNK));
       const deflated = codec.compress(message, chunkSize);
       savings.add(message.length, deflated.length);
