@@ -7,6 +7,7 @@
  * lag is not worth that cost: writes then wait for `unawaitedMs`, and acknowledgements for `ackDelayMs`.
  */
 import type { Urgency } from '../../sync/replication/urgency.js';
+import { totalPushingMs } from '../runtime/push-scheduler.js';
 import { performance } from '../runtime/real-time.js';
 
 /** The interval of steps on an idle node. It is precise enough for heartbeats and timeouts, which take seconds. */
@@ -37,7 +38,7 @@ const FULL_STEP_WRITES = 6000;
 /** What has happened from the beginning of the previous step to that of the last one. */
 export interface StepInterval {
   readonly ms: number;
-  /** The part of `ms` in which the event loop waited for events. */
+  /** The part of `ms` in which the event loop waited for events, or pushed to subscribers. */
   readonly idleMs: number;
   /** The number of local writes. */
   readonly writes: number;
@@ -50,13 +51,14 @@ export function pauseAfter(tookMs: number, flushMs: number): number {
 
 export class StepIntervals {
   lastBeganAt: number = Number.NEGATIVE_INFINITY;
-  /** The time that the event loop had spent waiting when the last step began. */
+  /** The total idle time of the event loop when the last step began. */
   #idleMs = 0;
 
   /** Ends the interval, because a step has begun. */
   next(began: number, writes: number): StepInterval {
     // The fake timers of an application's tests have no idle time.
-    const idleTime = (performance.nodeTiming as { idleTime?: number } | undefined)?.idleTime ?? this.#idleMs;
+    const waitingMs = (performance.nodeTiming as { idleTime?: number } | undefined)?.idleTime;
+    const idleTime = waitingMs === undefined ? this.#idleMs : waitingMs + totalPushingMs();
     const ms = Math.min(began - this.lastBeganAt, IDLE_MS);
     const idleMs = Math.min(idleTime - this.#idleMs, IDLE_MS);
     this.lastBeganAt = began;

@@ -24,6 +24,13 @@ const MAX_SLICE_MS = 2;
 const MIN_PAUSE_MS = 1;
 const MAX_PAUSE_MS = 100;
 
+let pushingMs = 0;
+
+/** The time that this process has spent on pushes. They fill its idle time, so they say nothing about its load. */
+export function totalPushingMs(): number {
+  return pushingMs;
+}
+
 export class PushScheduler {
   readonly #waiting = new Set<Receiver>();
   #isScheduled = false;
@@ -43,7 +50,8 @@ export class PushScheduler {
   /** @param scheduledAt undefined after a pause, which says nothing about the other work */
   readonly #runSlice = (scheduledAt?: number): void => {
     const isEmpty = this.#waiting.size === 0;
-    let now = performance.now();
+    const began = performance.now();
+    let now = began;
     const otherMs = now - (scheduledAt ?? now);
     const end = now + Math.min(MAX_SLICE_MS, Math.max(MIN_SLICE_MS, FACTOR * otherMs));
     try {
@@ -54,6 +62,7 @@ export class PushScheduler {
         if (now >= end) break;
       }
     } finally {
+      pushingMs += now - began;
       const pauseMs = Math.min(now - end, this.#lastExcessMs, MAX_PAUSE_MS);
       if (!isEmpty) this.#lastExcessMs = now - end;
       if (pauseMs >= MIN_PAUSE_MS) setTimeout(this.#runSlice, pauseMs).unref();

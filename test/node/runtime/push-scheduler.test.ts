@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
+import { StepIntervals } from '../../../src/node/cluster/step-pace.js';
 import { PushWindow } from '../../../src/node/frontends/sdk/push-window.js';
 import { PushScheduler } from '../../../src/node/runtime/push-scheduler.js';
 import { TimedLoop } from '../timed-loop.js';
@@ -28,6 +29,13 @@ async function serve(pushesMs: number[], otherMs: number): Promise<{ slices: num
 const times = (count: number, ms: number): number[] => Array<number>(count).fill(ms);
 
 describe('pushes', () => {
+  it('count as idle time, so that replication does not pause as under load', async () => {
+    const intervals = new StepIntervals();
+    intervals.next(0, 0);
+    await serve(times(80, 0.25), 0);
+    expect(intervals.next(20, 1).idleMs).toBeGreaterThanOrEqual(20);
+  });
+
   it('wait for no timer on an idle node, and let requests in after a few of them', async () => {
     expect(await serve(times(1000, 1 / 32), 0)).toEqual({ slices: times(500, 1 / 16), pauses: [] });
   });
