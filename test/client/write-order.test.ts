@@ -1,10 +1,11 @@
 /** A client's writes take effect in its order, although its node changes. */
+import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, it, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
 import { versionsAt } from '../../src/store/data-types/versions.js';
 import { RawClient } from '../node/frontends/redis/raw-client.js';
 import { twoRegions } from '../node/frontends/redis/regions.js';
-import { aClient, aNode, urlOf } from '../node/nodes.js';
+import { aClient, aFolder, aNode, urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
 
 const KINDS = {
@@ -163,6 +164,26 @@ it('a client ends its call at a node that had the call, and has lost it in a cra
   await expect.poll(() => empty.store.set('tags').values()).toEqual(['concurrent']);
   await expect.poll(() => [us, empty].map(({ store }) => store.register('call').get())).toEqual([undefined, undefined]);
   expect(us.store.set('tags').values()).toEqual(['concurrent']);
+});
+
+it('a client ends its call at a new node, which restarts before it meets the cluster', async () => {
+  const { us, link, join } = await twoRegions();
+  link.cut();
+  const data = await aFolder();
+  const options = { region: 'eu', node: 'eu-new', data, advertise: [], join, joinMs: 100, idRetentionMs: 1000 };
+  const [first, toUs] = [await aNode(options), await Wire.to(urlOf(us))];
+  const db = await aClientAt(toUs.url, urlOf(first), { recheck: Infinity, timeout: 60_000 });
+  await db.register('call').set('ringing');
+  toUs.refusing = true;
+  toUs.cut();
+  await db.delete('call');
+  await first.close();
+  const second = await aNode(options);
+  // A node without members takes all its records for stable, and could now remove them as old.
+  await pause(2500);
+  link.heal();
+  await expect.poll(() => us.store.register('call').get()).toBeUndefined();
+  expect(second.store.register('call').get()).toBeUndefined();
 });
 
 it('an event that both regions got over HTTP or with MG.ONCE ends with either execution', async () => {

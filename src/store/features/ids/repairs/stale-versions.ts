@@ -269,6 +269,8 @@ export class StaleVersions {
 
   #noteOverwrites(record: IdRecord, list: readonly StoredOverwrite[]): void {
     const { actor, subject } = record;
+    // A node that restarts before it has met any member has only this record to show that there are others.
+    if (actor !== this.#access.replica.self) this.#access.frontier.noteStranger();
     const session = this.#sessions.get(subject) ?? {
       trails: new SessionTrails(this.#access, this.#records, subject, this.#trailRecords.get(subject) ?? []),
       records: new Set<IdRecord>(),
