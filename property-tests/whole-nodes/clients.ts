@@ -94,7 +94,7 @@ function isExplained(world: World, { code, message }: MerganserError, from: numb
   const isUnsettled = world.wasUnsettled({ from: from - graceMs, until: Infinity });
   const lacksCopies =
     (code === 'NO_SECOND_COPY' && plan.partitions > 1 && plan.copies === 1) ||
-    (/^durable.* needs /.test(message) &&
+    ((code === 'TOO_FEW_REGIONS' || /^durable.* needs /.test(message)) &&
       (isUnsettled || world.faults.some((kind) => /leave|destroy|ambush/.test(kind))));
   if (excuse(world, 'too few copies', lacksCopies)) return true;
   if (code === 'DISK_FAILED') return excuse(world, 'failed disk', incidents.since(from, 'disk').length > 0);
