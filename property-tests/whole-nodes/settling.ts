@@ -68,18 +68,21 @@ function evictAbsent(world: World): void {
     });
 }
 
-/** Resets the partitions whose last copy a crash has taken, as an operator would. */
-/** A node that all others have forgotten, because they were restored from older snapshots, asks for its reset. */
+/** Resets a node that all others have forgotten, because they were restored from older snapshots, once a node asks for it. */
 function resetForgotten(world: World): void {
   if (!world.faults.includes('join')) return;
+  const reasons = world.running.map((one) => world.loop.inspect(one, () => one.node?.joiningReason));
   for (const process of world.running) {
-    const isDiverged = holdingsOf(process).some(({ parts }) => parts.replicator.membership.divergence !== undefined);
+    const isDiverged =
+      holdingsOf(process).some(({ parts }) => parts.replicator.membership.divergence !== undefined) ||
+      reasons.some((reason) => reason?.includes(`restart ${process.name} without data`));
     if (!excuse(world, 'lost machine', isDiverged)) continue;
     world.kill(process, /* losesPower */ false);
     world.files.remove(folderOf(process.name));
   }
 }
 
+/** Resets the partitions whose last copy a crash has taken, as an operator would. */
 function resetLost(world: World): void {
   const process = world.running.find(({ isReady, isEnding }) => isReady === true && isEnding !== true);
   if (process?.partitions === undefined) return;
