@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { type Break, BREAKS, breakNamed, newStatistics, runSeed } from '../src/testing/index.js';
 import { detectInWorlds } from './mutants/known-bugs.js';
 import { Simulation } from '../src/testing/simulator/simulation.js';
-import { buildOf, releaseOf } from '../scripts/previous.js';
+import { buildOf, PREVIOUS, releaseOf } from '../scripts/previous.js';
 import { replayCommand, type Worlds } from '../scripts/seeds.js';
 import { extent } from './runs.js';
 
@@ -68,8 +68,8 @@ describe('a simulated cluster', () => {
 describe('a failing world', () => {
   it.each<Partial<Worlds>>([
     { breakage: 'ignore-base', lines: 0 },
-    // sim-command.test.ts also reproduces a world with two releases.
-    ...extent([], [{ breakage: 'ignore-base', lines: 0, previous: '.' }]),
+    // This build cannot stand for the previous one: it would share its modules with the simulator here, but not in the command.
+    ...extent([], [{ breakage: 'ignore-base', lines: 0, previous: PREVIOUS }]),
   ])('names the command that reproduces its failure: %o', async (worlds) => {
     const [message, command] = ((await firstFailure(1000, worlds)) ?? '').split('\n');
     expect(message).toContain('failed');
