@@ -1,5 +1,4 @@
 /** A client's writes take effect in its order, although its node changes. */
-import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, it, vi } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
 import { versionsAt } from '../../src/store/data-types/versions.js';
@@ -179,8 +178,9 @@ it('a client ends its call at a new node, which restarts before it meets the clu
   await db.delete('call');
   await first.close();
   const second = await aNode(options);
-  // A node without members takes all its records for stable, and could now remove them as old.
-  await pause(2500);
+  // A node without members takes all its records for stable. They are older than the retention once this key has expired.
+  second.store.register('clock').set(true, { ttl: 2500 });
+  await expect.poll(() => second.store.register('clock').get()).toBeUndefined();
   link.heal();
   await expect.poll(() => us.store.register('call').get()).toBeUndefined();
   expect(second.store.register('call').get()).toBeUndefined();
