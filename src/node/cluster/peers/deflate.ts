@@ -27,7 +27,7 @@ const MIN_SAVING = 0.1;
 const SKIP_COUNT = 256;
 /**
  * Bounds for the size of zlib's buffers, in bytes. Only a full collection frees zlib's object with its last buffer, so
- * large buffers would make those collections frequent.
+ * large buffers would make those collections frequent. The maximum also guards against a peer's wrong length.
  */
 const MIN_CHUNK = 64;
 const MAX_CHUNK = 8 << 10;
