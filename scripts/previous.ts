@@ -10,9 +10,9 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Release } from '../src/testing/index.js';
 
-export const PREVIOUS: string = process.env['PREVIOUS'] ?? '57db8974';
+export const PREVIOUS: string = process.env['PREVIOUS'] ?? '35cb3a53';
 /** The release before the latest one. Its nodes and SDKs must work with the present build as well. */
-export const OLDEST: string = '0917b831';
+export const OLDEST: string = '57db8974';
 /** The last release without rows and scopes, whose refusals some tests check. */
 export const RELEASE_0_6: string = 'd9d9df55';
 

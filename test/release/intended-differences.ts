@@ -1,11 +1,5 @@
 /** The tests of the previous release that the present build fails on purpose, each with the wrong result that it corrects. */
-export const INTENDED: readonly { test: string; corrects: string }[] = [
-  {
-    test: 'a page with one URL preloads its retries, and keeps its time limits if that stalls',
-    corrects:
-      'a page refused a covered debit if its retry code could not be loaded; that code is now in the first download',
-  },
-];
+export const INTENDED: readonly { test: string; corrects: string }[] = [];
 
 /** Places in its programs that expect a wrong result, with the right one. */
 export const INTENDED_EDITS: readonly { file: string; from: string; to: string; corrects: string }[] = [];

@@ -35,8 +35,8 @@ describe.each([1, 4])('with %d partitions', (partitions) => {
     const data = await aFolder();
     const node = await aNode({ data, partitions, log });
     expect(usesNewest(node)).toBe(true);
-    await expect.poll(() => log.info.mock.calls.join()).toContain('the data now needs release 0.9');
-    expect((await run(['upgrade-check', '--to', '0.6', '--at', urlOf(node)])).out).toContain('needs release 0.9');
+    await expect.poll(() => log.info.mock.calls.join()).toContain('the data now needs release 0.10');
+    expect((await run(['upgrade-check', '--to', '0.6', '--at', urlOf(node)])).out).toContain('needs release 0.10');
     const backup = await buffer(node.backup());
     await node.close();
     await expect(aNode({ data, partitions, compatibleWith: '0.6' })).rejects.toThrow('comes too late');

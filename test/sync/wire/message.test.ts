@@ -38,8 +38,8 @@ describe('a HELLO', () => {
     const refused = (protocol: number, oldestProtocol: number): (() => void) => {
       return () => readHello(body(writeHello({ ...HELLO, protocol, oldestProtocol })));
     };
-    expect(refused(10, 9)).toThrow('the peer supports versions 9 to 10 of the protocol, this node versions 1 to 8');
-    expect(refused(0, 0)).toThrow('the peer supports version 0 of the protocol, this node versions 1 to 8');
+    expect(refused(11, 10)).toThrow('the peer supports versions 10 to 11 of the protocol, this node versions 1 to 9');
+    expect(refused(0, 0)).toThrow('the peer supports version 0 of the protocol, this node versions 1 to 9');
   });
 
   it('of a later release that supports this version is accepted, with additional fields at the end', () => {
