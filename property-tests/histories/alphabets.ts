@@ -155,6 +155,21 @@ export const ALPHABETS: Readonly<Record<string, Alphabet>> = {
       'us meets eu',
     ],
   },
+  'new lives': {
+    type: 'row',
+    nodes: THREE,
+    isLinked: true,
+    start: ['ann sets ringing for an hour', 'us meets eu', 'us meets ap'],
+    steps: [
+      'ann deletes',
+      'ann increments',
+      'bob increments',
+      'ann closes',
+      ...FAILOVERS,
+      'ap hears us',
+      'eu hears us',
+    ],
+  },
   'three orders': {
     type: 'register',
     nodes: THREE,

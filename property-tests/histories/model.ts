@@ -6,8 +6,9 @@
  *
  *   stays       A field has a value if nobody has removed it, and its latest expiry has not passed.
  *   is written  Each value is one that somebody has written.
- *   expires     A key that remains keeps its expiry, also after a deletion, unless somebody has made it permanent.
- *   is new      A key that somebody creates after seeing a deletion does not inherit an expiry.
+ *   expires     A key that remains keeps its expiry, also after a deletion, unless somebody has made it permanent, or the
+ *               deleting client has since written at a node that lacked its deletion.
+ *   is new      A key that somebody creates after seeing or making a deletion does not inherit an expiry.
  *   ends        A field does not show a write that precedes an overwrite or removal, if the evidence is clear.
  */
 import { isDeepStrictEqual } from 'node:util';
@@ -120,17 +121,33 @@ class Model {
   // The rules `expires` and `is new`.
 
   get #mustExpire(): boolean {
-    return !this.#effects.some(isPermanent);
+    return !this.#effects.some((one) => isPermanent(one) || this.#missesOwnDeletion(one));
+  }
+
+  /** Whether its client has deleted the key before, and its node had no execution of that deletion. */
+  #missesOwnDeletion({ attempt, past, write }: Effect): boolean {
+    return this.#effects.some(
+      (one) =>
+        one.write.verb === 'deletes' &&
+        one.write.client === write.client &&
+        one.attempt < attempt &&
+        ![...past].some(({ name }) => name === one.name),
+    );
   }
 
   get #isNew(): boolean {
     const timed = this.#effects.filter(({ ttl }) => ttl !== undefined && ttl !== 'never');
     const isCreation = (one: Effect): boolean =>
-      isPermanent(one) && one.found.ttl === undefined && [...one.past].some(({ write }) => write.verb === 'deletes');
+      (isPermanent(one) &&
+        one.found.ttl === undefined &&
+        [...one.past].some(({ write }) => write.verb === 'deletes')) ||
+      (one.write.verb === 'increments' && this.#missesOwnDeletion(one) && timed.every(isDeleted));
     const isDeleted = (one: Effect): boolean =>
       this.#effects.some((other) => other.write.verb === 'deletes' && this.#precedes(one, other));
+    const isBefore = (other: Effect, one: Effect): boolean =>
+      one.past.has(other) || (other.write.client === one.write.client && other.attempt < one.attempt);
     return this.#effects.some(
-      (one) => isCreation(one) && !isDeleted(one) && timed.every((other) => one.past.has(other)),
+      (one) => isCreation(one) && !isDeleted(one) && timed.every((other) => isBefore(other, one)),
     );
   }
 

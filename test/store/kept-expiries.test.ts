@@ -34,6 +34,28 @@ it('a key that is created after the deletion inherits nothing, also from a concu
   expect(shown()).toEqual([1, Infinity, 0]);
 });
 
+it('a key that a node has created by itself does not get the expiry of one that it never had', () => {
+  const { a, b, hold, shown } = limiter();
+  a.store.delete('limit');
+  shown();
+  hold(true);
+  a.store.counter('limit').increment(5, { ttl: MINUTE });
+  a.store.delete('limit');
+  b.store.increment('limit');
+  expect(shown()).toEqual([1, Infinity, 0]);
+});
+
+it('the time of a new key applies, although a survivor has got back a later one', () => {
+  const { lab, a, b, hold, shown } = limiter();
+  hold(true);
+  a.store.delete('limit');
+  b.store.increment('limit');
+  lab.hold(a, b, false);
+  lab.run(500, 50);
+  a.store.counter('limit').increment(2, { ttl: 10_000 });
+  expect(shown()).toEqual([3, 7000, 0]);
+});
+
 it('a deletion without a survivor leaves no cell', () => {
   const { a, b, shown } = limiter();
   a.store.delete('limit');
@@ -81,7 +103,7 @@ it('three nodes clear kept expiries as fast as they delete', () => {
 });
 
 describe('a duplicate that survives a deletion', () => {
-  /** `a` has deleted its twin and restored the expiry. The repair at `b` has waited for `c`, which is returning. */
+  /** `a` has deleted its twin, and `b` has restored the expiry. The repair at `b` has waited for `c`, which is returning. */
   function survivor(ttl = MINUTE) {
     const lab = new Lab();
     const nodes = ['a', 'b', 'c'].map((name) => lab.start(name));
@@ -94,8 +116,12 @@ describe('a duplicate that survives a deletion', () => {
     for (const { store } of [a, b]) store.transaction((tx) => tx.map('call').set('state', 'held'), { id: 'held' });
     a.store.expire('call', MINUTE);
     a.store.expire('call', ttl);
+    // `b` receives the expiry, but the deletion does not see its duplicate.
+    lab.hold(b, a, true);
+    lab.run(100, 50);
     a.store.delete('call');
-    lab.run(7000, 50);
+    lab.hold(b, a, false);
+    lab.run(6900, 50);
     for (const node of [a, b]) lab.link(node, c);
     /** Runs until `b` has removed the duplicate, and keeps that from the others. */
     const repair = () => {

@@ -27,6 +27,7 @@ import {
   mergeLogs,
 } from './bit-edits.js';
 import { readHeader, type WriteHeader } from './register-codec.js';
+import { OF_NEW_KEY } from './register-extension.js';
 import { continuation, countsFor } from './register-lineage.js';
 import { entriesOf, hasValue, headerOf, readerOf, shownSlot, storeWrite } from './register-writes.js';
 import { isUtf8 } from '../../base/is-utf8.js';
@@ -49,6 +50,8 @@ export interface BitEdit {
   readonly ranges: readonly WrittenRange[];
   /** The result of `logBefore`. */
   readonly log: EditLog;
+  /** Whether the version gate allows a carried expiry. */
+  readonly mayCarry?: boolean;
 }
 
 /**
@@ -86,7 +89,7 @@ function isEditable(slots: Slots, head: number, shown: number): boolean {
 
 /** Edits the string that the register shows. @param now hybrid timestamp */
 export function editBits(slots: Slots, head: number, actor: number, dot: number, now: number, edit: BitEdit): number {
-  const { source, header } = continuation(slots, head, shownSlot(slots, head), actor, dot);
+  const { source, header } = continuation(slots, head, shownSlot(slots, head), actor, dot, edit.mayCarry === true);
   const own = slots.actor(source) === actor ? logOf(slots, source) : undefined;
   const first = own === undefined ? dot : (decodeEditors(own)[0] as Editor).first;
   const edits = logAfter(edit, { ...slots.actors.get(actor), first, last: dot }, now);
@@ -104,7 +107,8 @@ export function createBits(
   edit: BitEdit,
 ): number {
   const edits = logAfter(edit, { ...slots.actors.get(actor), first: dot, last: dot }, write.time);
-  const header = { ...write, added: 0, isCopy: false, extension: { initial: [], edits } };
+  const carried = edit.mayCarry === true ? OF_NEW_KEY : undefined;
+  const header = { ...write, added: 0, isCopy: false, extension: { initial: [], carried, edits } };
   return overwrite(slots, head, actor, dot, storeWrite(slots, header, edit.value), BYTES);
 }
 

@@ -21,7 +21,15 @@ import { ANY_STRING, type Reader, type Writer } from '../../base/bytes.js';
 import { NEVER } from '../../base/expiry-time.js';
 import { FIRST_TIMESTAMP, toMilliseconds } from '../../base/hlc.js';
 import { type LazyValue, writeValue } from '../../base/value.js';
-import { type Extension, NO_VALUE, readExtension, TOUCH, writeExtension } from './register-extension.js';
+import {
+  CARRIED,
+  type Extension,
+  NO_VALUE,
+  OUTLIVES_VALUE,
+  readExtension,
+  TOUCH,
+  writeExtension,
+} from './register-extension.js';
 import { lowestBit } from '../../base/bits.js';
 
 /** Prefix codes of an encoded write. All are below FIRST_TIMESTAMP, so a reader can tell a code from the time. */
@@ -123,14 +131,20 @@ export function shortStringLength(block: DataView, start: number): number {
   return (codeAndLength & 0x80ff) === ANY_STRING ? codeAndLength >>> 8 : -1;
 }
 
-/** Skips an extension that only changes the expiry of a value. Returns `start` for any other write. */
+/** Skips an extension that concerns only the expiry of a value. Returns `start` for any other write. */
 export function afterTouch(bytes: Uint8Array, start: number, view?: DataView): number {
-  if (bytes[start] !== EXTENDED || bytes[start + 1] !== TOUCH) return start;
-  const valueDotAt = endOfNumber(bytes, start + 2, view);
-  let at = endOfNumber(bytes, valueDotAt);
-  let stamps = bytes[at++] as number;
-  if (bytes[valueDotAt] === NO_VALUE || stamps > 127) return start;
-  for (; stamps > 0; stamps--) at = endOfNumber(bytes, at, view);
+  const flags = bytes[start + 1] as number;
+  if (bytes[start] !== EXTENDED || (flags & ~(TOUCH | OUTLIVES_VALUE | CARRIED)) !== 0) return start;
+  let at = start + 2;
+  let numbers = (flags & CARRIED) === 0 ? 0 : 3;
+  if ((flags & TOUCH) !== 0) {
+    const valueDotAt = endOfNumber(bytes, at, view);
+    at = endOfNumber(bytes, valueDotAt);
+    const stamps = bytes[at++] as number;
+    if (bytes[valueDotAt] === NO_VALUE || stamps > 127) return start;
+    numbers += stamps;
+  }
+  for (; numbers > 0; numbers--) at = endOfNumber(bytes, at, view);
   return at;
 }
 

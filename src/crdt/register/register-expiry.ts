@@ -5,17 +5,18 @@
  * A touch lists the expiries that it replaces. Of those that remain, the latest applies. It is kept in the slot of its
  * actor, in one of two forms:
  *
- *   with a value   the slot had a value already, and remembers its dot. A removal that has seen that dot removes the slot
- *   bare           the touch applies while one of the writes that it lists remains. After that it is an *orphan*
+ *   with a value   the slot had a value already, and remembers its dot. A removal that has seen that dot makes it
+ *                  bare, because it may be an edit. Without `outlivesValue`, it removes the slot
+ *   bare           the touch applies while a write that it lists, or an edit of one, remains. After that it is an *orphan*
  *
  * Example: `us` writes a session with the dot 5, and touches it with the dot 7. `eu` deletes it after seeing only 5.
  */
 import { EncodedValue } from '../../base/encoded-value.js';
 import { NEVER } from '../../base/expiry-time.js';
 import { FIRST_TIMESTAMP } from '../../base/hlc.js';
-import { BYTES, REMOVED, replaceOwn } from '../merge/observed-remove.js';
+import { BYTES, REMOVED, removeEntry, replaceOwn } from '../merge/observed-remove.js';
 import { millisecondOf, readHeader, type WriteHeader } from './register-codec.js';
-import { NO_VALUE } from './register-extension.js';
+import { CREATED, type Extension, NO_VALUE, OWN_TIME, REPLACED, type Touch } from './register-extension.js';
 import {
   entriesOf,
   hasAnyValue,
@@ -41,27 +42,38 @@ import type { Storable } from '../../base/value.js';
 export const ORPHANED: number = 1;
 
 /** Changes the expiry of a register that has a value. @param now hybrid timestamp */
-export function touch(slots: Slots, head: number, actor: number, dot: number, until: number, now: number): number {
+export function touch(
+  slots: Slots,
+  head: number,
+  actor: number,
+  dot: number,
+  until: number,
+  now: number,
+  outlivesValue = false,
+): number {
   if (plainBlock(slots, head) !== NO_BLOCK && slots.actor(head) === actor)
-    return touchInPlace(slots, head, dot, until, now);
+    return touchInPlace(slots, head, dot, until, now, outlivesValue);
   const winner = headerOf(slots, winnerOf(slots, head));
   const entries = entriesOf(slots, head).filter((slot) => !hasEndedBefore(slots, head, headerOf(slots, slot), winner));
   const own = slots.find(head, actor);
   const stamps = new Set<number>();
   for (const slot of entries) {
-    if (hasValue(slots, slot)) stamps.add(headerOf(slots, slot).time);
-    const other = slot === own ? undefined : touchOf(slots, slot);
+    const header = headerOf(slots, slot);
+    if (hasValue(slots, slot)) for (const found of stampsIn(header)) stamps.add(found);
+    const other = slot === own ? undefined : header.extension?.touch;
     if (other !== undefined) stamps.add(other.stamp);
   }
   const replaces = [...stamps];
   const stamp = Math.max(now, Math.max(...replaces) + 1);
   if (!entries.includes(own) || !hasValue(slots, own)) {
-    const extension = { touch: { stamp, valueDot: NO_VALUE, replaces } };
-    const bare = { time: FIRST_TIMESTAMP, until, isCached: winner.isCached, added: 0, isCopy: false, extension };
-    return replaceOwn(slots, head, actor, dot, storeWrite(slots, bare, null), BYTES);
+    const stored = storeBare(slots, { stamp, valueDot: NO_VALUE, replaces, outlivesValue }, until, winner.isCached);
+    return replaceOwn(slots, head, actor, dot, stored, BYTES);
   }
   const header = headerOf(slots, own);
-  const extension = { ...header.extension, touch: { stamp, valueDot: valueDotOf(slots, own), replaces } };
+  const extension = {
+    ...header.extension,
+    touch: { stamp, valueDot: valueDotOf(slots, own), replaces, outlivesValue },
+  };
   return replaceOwn(
     slots,
     head,
@@ -72,14 +84,59 @@ export function touch(slots: Slots, head: number, actor: number, dot: number, un
   );
 }
 
+function storeBare(slots: Slots, bare: Touch, until: number, isCached: boolean): number {
+  const extension = { touch: bare };
+  return storeWrite(slots, { time: FIRST_TIMESTAMP, until, isCached, added: 0, isCopy: false, extension }, null);
+}
+
 /** `touch` for the usual state, in which the actor has made the only write. */
-function touchInPlace(slots: Slots, head: number, dot: number, until: number, now: number): number {
-  const { time, isCached, extension: before } = headerOf(slots, head);
+function touchInPlace(
+  slots: Slots,
+  head: number,
+  dot: number,
+  until: number,
+  now: number,
+  outlivesValue: boolean,
+): number {
+  const header = headerOf(slots, head);
+  const { time, isCached, extension: before } = header;
+  const replaces = stampsIn(header);
+  const stamp = Math.max(now, Math.max(...replaces) + 1);
   const valueDot = before?.touch?.valueDot ?? slots.dot(head);
-  const extension = { touch: { stamp: Math.max(now, time + 1), valueDot, replaces: [time] } };
+  const extension: Extension = { touch: { stamp, valueDot, replaces, outlivesValue }, carried: before?.carried };
   slots.mayHaveTouches = slots.mayExpire = true;
   replaceHeader(slots, head, dot, { time, until, isCached, added: 0, isCopy: false, extension });
   return head;
+}
+
+/** What a touch of this write replaces. An edit may carry the expiry of a touch that another slot still has. */
+function stampsIn(header: WriteHeader): number[] {
+  const [origin, since] = [originOf(header), header.extension?.carried?.since ?? OWN_TIME];
+  return since < FIRST_TIMESTAMP || since === origin ? [origin] : [origin, since];
+}
+
+/** The time by which touches refer to a write. An edit does not change it. */
+export function originOf({ time, extension }: WriteHeader): number {
+  const origin = extension?.carried?.origin ?? OWN_TIME;
+  return origin === OWN_TIME ? time : origin;
+}
+
+/** When the expiry in a header was set. */
+export function stampOf({ time, extension }: WriteHeader): number {
+  const stamp = extension?.touch?.stamp ?? extension?.carried?.since ?? OWN_TIME;
+  return stamp === OWN_TIME ? time : stamp;
+}
+
+/** Whether the header only carries an expiry. An edit speaks for its actor's own write until another replaces that. */
+function isEdit({ extension }: WriteHeader): boolean {
+  return extension?.carried?.writeDot === NO_VALUE;
+}
+
+/** The dot of the write in a slot that has set its own expiry, also if its actor has since edited it; or NO_VALUE. */
+export function writeDotOf(slots: Slots, slot: number): number {
+  if (slot === NO_SLOT || !hasValue(slots, slot)) return NO_VALUE;
+  const { extension } = headerOf(slots, slot);
+  return extension?.carried?.writeDot ?? extension?.run?.writeDot ?? valueDotOf(slots, slot);
 }
 
 /** The value in a slot, valid until the slot changes. */
@@ -109,24 +166,56 @@ export function isAttached(slots: Slots, head: number, slot: number): boolean {
   if (hasValue(slots, slot)) return true;
   const replaces = touchOf(slots, slot)?.replaces ?? [];
   return entriesOf(slots, head).some(
-    (other) => hasValue(slots, other) && replaces.includes(headerOf(slots, other).time),
+    (other) => hasValue(slots, other) && replaces.includes(originOf(headerOf(slots, other))),
   );
 }
 
 /** The slot that determines the expiry, or NO_SLOT. */
 export function lastToExpire(slots: Slots, head: number): number {
   if (head !== NO_SLOT && slots.next(head) === NO_SLOT) return hasEntry(slots, head) ? head : NO_SLOT;
-  const entries = entriesOf(slots, head);
-  if (entries.length < 2) return entries[0] ?? NO_SLOT;
-  const attached = entries.filter((slot) => isAttached(slots, head, slot));
-  const replaced = attached.flatMap((slot) => touchOf(slots, slot)?.replaces ?? []);
   let last = NO_SLOT;
-  for (const slot of attached.length === 0 ? entries : attached) {
-    if (replaced.length > 0 && replaced.includes(touchOf(slots, slot)?.stamp ?? headerOf(slots, slot).time)) continue;
-    if (replaced.length > 0 && sharesReplacedExpiry(slots, head, slot, replaced)) continue;
+  for (const slot of countingSlots(slots, head))
     if (last === NO_SLOT || untilOf(slots, slot) > untilOf(slots, last)) last = slot;
-  }
   return last;
+}
+
+/** The slots whose expiries no other has replaced. */
+export function countingSlots(slots: Slots, head: number): number[] {
+  const entries = entriesOf(slots, head);
+  if (entries.length < 2) return entries;
+  const attached = entries.filter((slot) => isAttached(slots, head, slot));
+  if (attached.length === 0) return entries;
+  const headers = attached.map((slot) => headerOf(slots, slot));
+  const replaced = headers.flatMap(({ extension }) => extension?.touch?.replaces ?? []);
+  return attached.filter((slot, i) => {
+    const header = headers[i] as WriteHeader;
+    if (isEdit(header) && givesWay(header, headers)) return false;
+    if (replaced.length === 0 || (isEdit(header) && header.extension?.touch === undefined)) return true;
+    return !replaced.includes(stampOf(header)) && !sharesReplacedExpiry(slots, head, slot, replaced);
+  });
+}
+
+/** Whether the expiry of an edit gives way to that of another slot. */
+function givesWay(edit: WriteHeader, all: readonly WriteHeader[]): boolean {
+  const [origin, stamp] = [originOf(edit), stampOf(edit)];
+  // An expiry that had passed before the edit was that of an earlier life.
+  const others = all.filter((other) => stampOf(other) > edit.time || other.until > millisecondOf(edit.time));
+  const isNew = edit.extension?.carried?.since === CREATED;
+  if (edit.extension?.touch === undefined) {
+    // A mere edit of another write may have survived the deletion of an earlier key.
+    const isOfThisLife = (other: WriteHeader): boolean =>
+      !isNew || !isEdit(other) || other.extension?.touch !== undefined || originOf(other) === origin;
+    return others.some((other) => stampOf(other) > stamp && isOfThisLife(other));
+  }
+  // As a bare touch does, it ends with the write that it has found. Only a later edit that it has renewed keeps it.
+  const isFound = (other: WriteHeader): boolean =>
+    !isEdit(other) && other.extension?.touch?.valueDot !== NO_VALUE && originOf(other) === origin;
+  if (isNew || all.some(isFound)) return false;
+  const isWritten = ({ extension }: WriteHeader): boolean =>
+    ![CREATED, REPLACED].includes(extension?.carried?.since ?? OWN_TIME);
+  return others.some(
+    (other) => isWritten(other) && originOf(other) > Math.min(stamp, edit.time) && originOf(other) !== origin,
+  );
 }
 
 /** Regions that create a bitmap at once mean the same one, so a touch of one initial write applies to all of them. */
@@ -161,7 +250,7 @@ export function hasLastingTouch(slots: Slots, head: number): boolean {
   return false;
 }
 
-/** The actors who have touched a value that the other side has removed without seeing the touch; undefined for none. */
+/** The actors who have touched a value that the other side has removed without removing the touch; undefined for none. */
 export function touchedInVain(
   slots: Slots,
   head: number,
@@ -174,10 +263,15 @@ export function touchedInVain(
   for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     const actor = slots.actor(slot);
     const seen = otherContext.get(actor);
-    if (slots.dot(slot) <= seen || runOf(slots, slot) !== undefined) continue;
+    if (touchOf(slots, slot) === undefined || runOf(slots, slot) !== undefined) continue;
     const valueDot = valueDotOf(slots, slot);
     if (valueDot === NO_VALUE || valueDot > seen) continue;
     const theirs = otherSlots.find(otherHead, actor);
+    if (slots.dot(slot) <= seen) {
+      const isSameTouch = theirs !== NO_SLOT && otherSlots.dot(theirs) === slots.dot(slot);
+      if (isSameTouch && touchOf(otherSlots, theirs)?.valueDot === NO_VALUE) (actors ??= []).push(actor);
+      continue;
+    }
     // An evicted touch has lost its value dot, so it may have missed a removal, and counts as one.
     const isKept =
       theirs !== NO_SLOT &&
@@ -186,4 +280,16 @@ export function touchedInVain(
     if (!isKept) (actors ??= []).push(actor);
   }
   return actors;
+}
+
+/** Applies the result of `touchedInVain`. */
+export function removeTouchedValues(slots: Slots, head: number, actors: readonly number[] | undefined): void {
+  for (const actor of actors ?? []) {
+    const slot = slots.find(head, actor);
+    const remaining = touchOf(slots, slot);
+    const header = remaining?.outlivesValue === true ? headerOf(slots, slot) : undefined;
+    removeEntry(slots, slot, BYTES);
+    if (remaining !== undefined && header !== undefined)
+      slots.setValue(slot, storeBare(slots, { ...remaining, valueDot: NO_VALUE }, header.until, header.isCached));
+  }
 }

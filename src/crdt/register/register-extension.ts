@@ -1,8 +1,8 @@
 /**
  * The parts of a register's write that need protocol 2 or later (register-codec.ts):
  *
- *   flags, [count, (actor, dot, sum) …] [decimal sum as a text] [stamp, value dot, count, replaced stamp …] [log]
- *   [first dot, last dot, write dot, taken dot, [taken sum, taken decimal sum]]
+ *   flags, [count, (actor, dot, sum) …] [decimal sum as a text] [stamp, value dot, count, replaced stamp …]
+ *   [origin, since, write dot] [log] [first dot, last dot, write dot, taken dot, [taken sum, taken decimal sum]]
  */
 import type { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
@@ -20,10 +20,31 @@ export interface Touch {
   readonly valueDot: number;
   /** The times of the writes, and the stamps of the touches, whose expiries no longer apply. */
   readonly replaces: readonly number[];
+  /** Whether it becomes bare when another actor removes its value, instead of going too. Needs protocol 9. */
+  readonly outlivesValue?: boolean | undefined;
 }
 
 /** The `valueDot` of a *bare* touch, whose slot has no value. */
 export const NO_VALUE: number = 0;
+
+/** Marks an edit, which only carries its expiry (register-carried.ts). Needs protocol 9. */
+export interface Carried {
+  /** The time of the write that was edited first, by which touches refer to it; or OWN_TIME. */
+  readonly origin: number;
+  /** The hybrid timestamp at which the expiry was set, or one of the three codes below. */
+  readonly since: number;
+  /** The dot of the actor's own write that has set the expiry; NO_VALUE without one, and once another has replaced it. */
+  readonly writeDot: number;
+}
+
+/** Stands for the time of the write itself, in one byte. */
+export const OWN_TIME: number = 0;
+/** The edit has created the key, or has replaced one of another type. Both are earlier than any timestamp. */
+export const CREATED: number = 1;
+export const REPLACED: number = 2;
+
+export const OF_NEW_KEY: Carried = { origin: OWN_TIME, since: CREATED, writeDot: NO_VALUE };
+export const OF_REPLACED_KEY: Carried = { origin: OWN_TIME, since: REPLACED, writeDot: NO_VALUE };
 
 /** An actor's increments of a number (register-runs.ts). All dots are those of that actor. */
 export interface Run {
@@ -45,6 +66,7 @@ export interface Extension {
   /** The sum of the actor's increments with fractions or beyond ±2^53, in fixed point. */
   readonly decimal?: bigint | undefined;
   readonly touch?: Touch | undefined;
+  readonly carried?: Carried | undefined;
   /** The encoded log of a string whose bits were edited (bit-edits.ts). Needs protocol 3. */
   readonly edits?: Uint8Array | undefined;
   /** Needs protocol 4. */
@@ -54,24 +76,28 @@ export interface Extension {
 const [INITIAL, DECIMAL, EDITS] = [1, 2, 8];
 export const TOUCH = 4;
 export const RUN = 16;
+export const CARRIED = 32;
+export const OUTLIVES_VALUE = 64;
 
 /** Undefined if no part is present, so that the write keeps the form of protocol 1. */
 export function unlessEmpty(extension: Extension): Extension | undefined {
   return flagsOf(extension) === 0 ? undefined : extension;
 }
 
-function flagsOf({ initial, decimal, touch, edits, run }: Extension): number {
+function flagsOf({ initial, decimal, touch, carried, edits, run }: Extension): number {
   return (
     (initial === undefined ? 0 : INITIAL) |
     (decimal === undefined ? 0 : DECIMAL) |
     (touch === undefined ? 0 : TOUCH) |
+    (touch?.outlivesValue === true ? OUTLIVES_VALUE : 0) |
+    (carried === undefined ? 0 : CARRIED) |
     (edits === undefined ? 0 : EDITS) |
     (run === undefined ? 0 : RUN)
   );
 }
 
 export function writeExtension(w: Writer, extension: Extension): void {
-  const { initial, decimal, touch, edits, run } = extension;
+  const { initial, decimal, touch, carried, edits, run } = extension;
   w.uint(flagsOf(extension));
   if (initial !== undefined) w.uint(initial.length);
   for (const [actor, dot, sum] of initial ?? []) {
@@ -81,6 +107,11 @@ export function writeExtension(w: Writer, extension: Extension): void {
   }
   if (decimal !== undefined) w.string(formatFixed(decimal));
   if (touch !== undefined) writeTouch(w, touch);
+  if (carried !== undefined) {
+    w.uint(carried.origin);
+    w.uint(carried.since);
+    w.uint(carried.writeDot);
+  }
   if (edits !== undefined) w.bytes(edits);
   if (run !== undefined) writeRun(w, run);
 }
@@ -112,11 +143,13 @@ function writeTouch(w: Writer, touch: Touch): void {
 /** Errors: MALFORMED_MESSAGE. */
 export function readExtension(r: Reader): Extension {
   const flags = r.uint();
-  if (flags === 0 || flags > (INITIAL | DECIMAL | TOUCH | EDITS | RUN)) throw malformed('unknown flags');
+  if (flags === 0 || flags >= 2 * OUTLIVES_VALUE || (flags & (OUTLIVES_VALUE | TOUCH)) === OUTLIVES_VALUE)
+    throw malformed('unknown flags');
   return {
     initial: (flags & INITIAL) === 0 ? undefined : readCounted(r),
     decimal: (flags & DECIMAL) === 0 ? undefined : readDecimal(r),
-    touch: (flags & TOUCH) === 0 ? undefined : readTouch(r),
+    touch: (flags & TOUCH) === 0 ? undefined : readTouch(r, (flags & OUTLIVES_VALUE) !== 0),
+    carried: (flags & CARRIED) === 0 ? undefined : { origin: r.uint(), since: r.uint(), writeDot: r.uint() },
     // A copy, because a header can outlive the block of its write.
     edits: (flags & EDITS) === 0 ? undefined : new Uint8Array(r.view(r.left)),
     run: (flags & RUN) === 0 ? undefined : readRun(r),
@@ -136,13 +169,13 @@ function readDecimal(r: Reader): bigint {
   return decimal;
 }
 
-function readTouch(r: Reader): Touch {
+function readTouch(r: Reader, outlivesValue: boolean): Touch {
   const stamp = r.uint();
   const valueDot = r.uint();
   const replaces: number[] = [];
   for (let left = r.count(1); left > 0; left--) replaces.push(r.uint());
   if (replaces.some((other) => other >= stamp)) throw malformed('an expiry that replaces a later one');
-  return { stamp, valueDot, replaces };
+  return { stamp, valueDot, replaces, outlivesValue };
 }
 
 function malformed(what: string): MerganserError {

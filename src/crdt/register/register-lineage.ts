@@ -4,7 +4,9 @@
  */
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import type { WriteHeader } from './register-codec.js';
-import { hasEndedBefore } from './register-expiry.js';
+import { carriedExpiry } from './register-carried.js';
+import { hasEndedBefore, originOf, writeDotOf } from './register-expiry.js';
+import { type Carried, OWN_TIME } from './register-extension.js';
 import { hasValue, headerOf, holdsWrite, isTaken, touchOf, untilOf } from './register-writes.js';
 
 /** Whether the changes in `header` apply to the value of `write`. */
@@ -23,6 +25,7 @@ export function addsUp(slots: Slots, head: number, write: WriteHeader): boolean 
  * The header from which the actor's next change of the write in `shown` starts. `source` is the actor's own slot if that
  * counts for the write. Otherwise it is `shown`, and the header is that of a copy without changes. A run
  * without a written number moves on to the shown write, and so gets its expiry.
+ * @param mayCarry whether the version gate allows a carried expiry
  */
 export function continuation(
   slots: Slots,
@@ -30,6 +33,7 @@ export function continuation(
   shown: number,
   actor: number,
   dot: number,
+  mayCarry: boolean,
 ): { readonly source: number; readonly header: WriteHeader } {
   const shownHeader = headerOf(slots, shown);
   const own = slots.find(head, actor);
@@ -38,10 +42,12 @@ export function continuation(
   const stays = changes !== undefined && (holdsWrite(changes) || changes.time === shownHeader.time);
   const { time, until, isCopy, extension } = stays ? changes : shownHeader;
   const ownTouch = own === NO_SLOT ? undefined : touchOf(slots, own);
-  const keepsTouch = ownTouch !== undefined && (stays || ownTouch.replaces.includes(time));
+  const keepsTouch = ownTouch !== undefined && (stays || ownTouch.replaces.includes(originOf(shownHeader)));
+  const found =
+    !stays && (mayCarry || extension?.carried !== undefined) ? carriedExpiry(slots, head, actor, dot) : undefined;
   const header = {
     time,
-    until: keepsTouch ? untilOf(slots, own) : until,
+    until: keepsTouch ? untilOf(slots, own) : (found?.until ?? until),
     isCached: (changes ?? shownHeader).isCached,
     added: changes?.added ?? 0,
     isCopy: isCopy || !stays,
@@ -49,9 +55,14 @@ export function continuation(
       initial: extension?.initial,
       decimal: changes?.extension?.decimal,
       touch: keepsTouch ? { ...ownTouch, valueDot: dot } : undefined,
+      carried: found?.extension.carried ?? extension?.carried ?? (mayCarry ? ofOwnWrite(slots, own) : undefined),
       edits: stays ? extension?.edits : undefined,
       run: changes?.extension?.run,
     },
   };
   return { source: stays ? own : shown, header };
+}
+
+function ofOwnWrite(slots: Slots, own: number): Carried {
+  return { origin: OWN_TIME, since: OWN_TIME, writeDot: writeDotOf(slots, own) };
 }

@@ -16,13 +16,14 @@ import { FIRST_TIMESTAMP } from '../../base/hlc.js';
 import { skipValue } from '../../base/value.js';
 import type { Crdt } from '../crdt.js';
 import { evictedAt, isEvicted, timeOfEvicted } from '../memory/evicted.js';
-import { BYTES, mergeDots, REMOVED, forgetDots, removeEntry } from '../merge/observed-remove.js';
+import { BYTES, mergeDots, REMOVED, forgetDots } from '../merge/observed-remove.js';
 import { stateWithContent, writeCanonicalEntries } from '../merge/observed-remove-codec.js';
 import { decodeLog } from './bit-edits.js';
+import { editsOfRemovedWrites, forgetWrites } from './register-carried.js';
 import { EVICTED, readHeader } from './register-codec.js';
 import { hasAnyValue, headerOf, isAnyEvicted, showsValue, hasEntry } from './register-writes.js';
 import { FIRST_BLOCK, NO_SLOT, type Slots } from '../memory/slots.js';
-import { hasLastingTouch, touchedInVain } from './register-expiry.js';
+import { hasLastingTouch, removeTouchedValues, touchedInVain } from './register-expiry.js';
 import { keepRemainders, remaindersOf } from './register-runs.js';
 
 /** The part of the `Crdt` interface that registers share with the elements of lists and streams. */
@@ -35,18 +36,23 @@ export const REGISTER_STATE: Omit<Crdt, 'tag' | 'name' | 'hasChildren' | 'expiry
   merge(slots, head, localContext, otherSlots, otherHead, otherContext) {
     const mine = remaindersOf(slots, head, otherSlots, otherHead, otherContext);
     const theirs = remaindersOf(otherSlots, otherHead, slots, head, localContext);
-    removeEntries(slots, head, touchedInVain(slots, head, otherSlots, otherHead, otherContext));
+    const myEdits = editsOfRemovedWrites(slots, head, otherSlots, otherHead, otherContext);
+    const theirEdits = editsOfRemovedWrites(otherSlots, otherHead, slots, head, localContext);
+    removeTouchedValues(slots, head, touchedInVain(slots, head, otherSlots, otherHead, otherContext));
     const removedHere = touchedInVain(otherSlots, otherHead, slots, head, localContext);
     const newHead = mergeDots(slots, head, localContext, otherSlots, otherHead, otherContext, BYTES);
-    removeEntries(slots, newHead, removedHere);
+    removeTouchedValues(slots, newHead, removedHere);
     keepRemainders(slots, newHead, mine);
     keepRemainders(slots, newHead, theirs);
+    forgetWrites(slots, newHead, myEdits);
+    forgetWrites(slots, newHead, theirEdits);
     evictHiddenValues(slots, newHead);
     return newHead;
   },
   forget(slots, head, otherContext) {
-    removeEntries(slots, head, touchedInVain(slots, head, slots, NO_SLOT, otherContext));
+    removeTouchedValues(slots, head, touchedInVain(slots, head, slots, NO_SLOT, otherContext));
     keepRemainders(slots, head, remaindersOf(slots, head, slots, NO_SLOT, otherContext));
+    forgetWrites(slots, head, editsOfRemovedWrites(slots, head, slots, NO_SLOT, otherContext));
     forgetDots(slots, head, otherContext, BYTES);
     return head;
   },
@@ -61,10 +67,6 @@ export const REGISTER_CACHE: NonNullable<Crdt['cache']> = {
   canonical: (slots, head, w) =>
     writeCanonical(slots, head, w, (slot) => hasEntry(slots, slot) && !headerOf(slots, slot).isCached),
 };
-
-function removeEntries(slots: Slots, head: number, actors: readonly number[] | undefined): void {
-  if (actors !== undefined) for (const actor of actors) removeEntry(slots, slots.find(head, actor), BYTES);
-}
 
 /** Whether the register has a value, and all its concurrent writes were made as cache entries. */
 function isEvictable(slots: Slots, head: number): boolean {
@@ -114,12 +116,16 @@ function readContent(slots: Slots, r: Reader, isKnown: boolean): number {
   checkTime(time);
   if (extension?.edits !== undefined) checkEdited(extension.edits, r.source[r.position]);
   skipValue(r);
-  // The merge needs the value dot even of a known touch, and what was taken of a known run.
+  // The merge needs the value dot even of a known touch, what was taken of a known run, and the write dot of an edit.
   const hasTouch = extension?.touch !== undefined;
   slots.mayHaveTouches ||= hasTouch;
   const hasRun = extension?.run !== undefined;
   slots.mayHaveRuns ||= hasRun;
-  return isKnown && !hasTouch && !hasRun ? evictedAt(time) : slots.storeBytes(r.source, start, r.position - start);
+  const isEdit = extension?.carried !== undefined;
+  slots.mayHaveEdits ||= isEdit;
+  return isKnown && !hasTouch && !hasRun && !isEdit
+    ? evictedAt(time)
+    : slots.storeBytes(r.source, start, r.position - start);
 }
 
 function checkEdited(log: Uint8Array, kind: number | undefined): void {

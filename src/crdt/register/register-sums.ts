@@ -42,7 +42,7 @@ import {
   writtenValue,
 } from './register-writes.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
-import { type Counted, NO_VALUE, type Run, unlessEmpty } from './register-extension.js';
+import { type Counted, NO_VALUE, OF_NEW_KEY, type Run, unlessEmpty } from './register-extension.js';
 import { withEdits } from './register-bits.js';
 import { addsUp, continuation, countsFor } from './register-lineage.js';
 import type { WriteHeader } from './register-codec.js';
@@ -59,17 +59,25 @@ export function initialize(
   head: number,
   actor: number,
   dot: number,
-  write: Pick<WriteHeader, 'time' | 'until' | 'isCached'>,
+  write: Pick<WriteHeader, 'time' | 'until' | 'isCached' | 'extension'>,
   value: number | string,
   counted: readonly Counted[] = [],
 ): number {
-  const header = { ...write, added: 0, isCopy: false, extension: { initial: counted } };
+  const header = { ...write, added: 0, isCopy: false, extension: { ...write.extension, initial: counted } };
   return takeAll(slots, head, actor, dot, () => storeWrite(slots, header, value));
 }
 
 /** Adds to the decimal number that the register shows. @param n in fixed point */
-export function addDecimal(slots: Slots, head: number, actor: number, dot: number, n: bigint, mayRun = false): number {
-  return addToWrite(slots, head, shownSlot(slots, head), actor, dot, n, mayRun);
+export function addDecimal(
+  slots: Slots,
+  head: number,
+  actor: number,
+  dot: number,
+  n: bigint,
+  mayRun = false,
+  mayCarry = false,
+): number {
+  return addToWrite(slots, head, shownSlot(slots, head), actor, dot, n, mayRun, mayCarry);
 }
 
 /**
@@ -78,6 +86,7 @@ export function addDecimal(slots: Slots, head: number, actor: number, dot: numbe
  * @param until if the register has no value: when the new one expires
  * @param isCached if the register has no value: whether replicas may evict the new one
  * @param mayRun whether the version gate allows a run
+ * @param mayCarry the same for a carried expiry
  */
 export function increment(
   slots: Slots,
@@ -88,14 +97,16 @@ export function increment(
   until: number = NEVER,
   isCached = false,
   mayRun = false,
+  mayCarry = false,
 ): number {
   const shown = shownSlot(slots, head);
-  if (shown !== NO_SLOT) return addToWrite(slots, head, shown, actor, dot, n, mayRun);
+  if (shown !== NO_SLOT) return addToWrite(slots, head, shown, actor, dot, n, mayRun, mayCarry);
   // The register has no value. Every actor then acts as if it copied the same write, 0 at the earliest possible time,
   // so that concurrent increments add up.
   const written = 0;
   checkOverflow(written, n, n);
-  const extension = mayRun && !isCached ? { run: { firstDot: dot, lastDot: dot, writeDot: NO_VALUE } } : undefined;
+  const run = mayRun && !isCached ? { firstDot: dot, lastDot: dot, writeDot: NO_VALUE } : undefined;
+  const extension = unlessEmpty({ run, carried: mayCarry ? OF_NEW_KEY : undefined });
   const header = { time: FIRST_TIMESTAMP, until, isCached, added: n, isCopy: true, extension };
   // Remove all other writes. A write whose value a cache has evicted keeps its time, and would win over this write.
   return takeAll(slots, head, actor, dot, () => storeWrite(slots, header, written));
@@ -110,8 +121,9 @@ function addToWrite(
   dot: number,
   n: number | bigint,
   mayRun: boolean,
+  mayCarry: boolean,
 ): number {
-  const { source, header: before } = continuation(slots, head, shown, actor, dot);
+  const { source, header: before } = continuation(slots, head, shown, actor, dot, mayCarry);
   let { added } = before;
   let decimal = before.extension?.decimal;
   if (typeof n === 'bigint') decimal = (decimal ?? 0n) + n;

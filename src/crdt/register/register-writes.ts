@@ -31,7 +31,16 @@ import {
 } from './register-codec.js';
 import { NO_OWNER } from '../memory/relocation.js';
 import { FIRST_BLOCK, NO_BLOCK, NO_SLOT, type Slots } from '../memory/slots.js';
-import { type Extension, isSpent, NO_VALUE, RUN, type Run, type Touch } from './register-extension.js';
+import {
+  CARRIED,
+  type Carried,
+  type Extension,
+  isSpent,
+  NO_VALUE,
+  RUN,
+  type Run,
+  type Touch,
+} from './register-extension.js';
 import { appendSpan } from '../../base/span.js';
 import { type ByteArena, STAGING } from '../memory/byte-arena.js';
 
@@ -88,10 +97,7 @@ class RecentWrite implements Recent, WriteHeader {
  * that is needed. Any other value arrives encoded, and goes to the arena.
  */
 export function storeWrite(slots: Slots, header: WriteHeader, value: Storable): number {
-  // The store skips its index of expiring keys until this flag is set.
-  if (header.until !== NEVER) slots.mayExpire = true;
-  if (header.extension?.touch !== undefined) slots.mayHaveTouches = slots.mayExpire = true;
-  if (header.extension?.run !== undefined) slots.mayHaveRuns = true;
+  noteHeader(slots, header);
   // `slots.owner` is the cell that is being changed. It is NO_OWNER for a state that was decoded from a peer's message
   // and belongs to no cell yet. The writes of such a state are not cached.
   const { owner } = slots;
@@ -110,6 +116,15 @@ export function storeWrite(slots: Slots, header: WriteHeader, value: Storable): 
   return stored;
 }
 
+/** Call it for each new write. The store skips the work for expiries, touches, runs and edits until it has one. */
+export function noteHeader(slots: Slots, { until, extension }: WriteHeader): void {
+  if (until !== NEVER) slots.mayExpire = true;
+  if (extension === undefined) return;
+  if (extension.touch !== undefined) slots.mayHaveTouches = slots.mayExpire = true;
+  if (extension.run !== undefined) slots.mayHaveRuns = true;
+  if (extension.carried !== undefined) slots.mayHaveEdits = true;
+}
+
 /** Whether the slot has a value that was not evicted. */
 export function hasValue(slots: Slots, slot: number): boolean {
   return hasStoredValue(slots.value(slot)) && !isBare(slots, slot);
@@ -120,16 +135,23 @@ export function hasEntry(slots: Slots, slot: number): boolean {
   return hasStoredValue(slots.value(slot)) && !isSpent(runOf(slots, slot));
 }
 
-/** The run in any slot. Decodes the header only if there may be one. */
-export function runOf(slots: Slots, slot: number): Run | undefined {
-  if (!slots.mayHaveRuns) return undefined;
+/** The extension in any slot, unless its encoding shows that it lacks a part. Decodes the header only if necessary. */
+function extensionWith(flag: number, slots: Slots, slot: number): Extension | undefined {
   const stored = slots.value(slot);
   if (stored >= FIRST_BLOCK) {
     const bytes = slots.arena.bufferOf(stored);
     const start = slots.arena.startOf(stored);
-    if (bytes[start] !== EXTENDED || ((bytes[start + 1] as number) & RUN) === 0) return undefined;
+    if (bytes[start] !== EXTENDED || ((bytes[start + 1] as number) & flag) === 0) return undefined;
   }
-  return hasStoredValue(stored) ? headerOf(slots, slot).extension?.run : undefined;
+  return hasStoredValue(stored) ? headerOf(slots, slot).extension : undefined;
+}
+
+export function runOf(slots: Slots, slot: number): Run | undefined {
+  return slots.mayHaveRuns ? extensionWith(RUN, slots, slot)?.run : undefined;
+}
+
+export function carriedIn(slots: Slots, slot: number): Carried | undefined {
+  return extensionWith(CARRIED, slots, slot)?.carried;
 }
 
 /** Whether the written number counts, and not only the increments. */

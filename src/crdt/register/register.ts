@@ -18,6 +18,7 @@
  *   register-runs.ts     what a deletion takes of those increments
  *   register-bits.ts     edits of the bits of a string, which all stay if they are concurrent
  *   register-expiry.ts   changes of the expiry
+ *   register-carried.ts  the expiry of edits
  *   register-state.ts    merging, and eviction from caches
  *   register-writes.ts   where a write is kept, and which one wins
  *

@@ -11,9 +11,10 @@
  * special time INCOMPLETE, and the key does not expire. INCOMPLETE is later than every real time, and earlier than
  * "never".
  *
- * A deletion can *keep* the time for concurrent writes, and *restore* it once one has survived
- * (store/data-types/expiry/kept-expiries.ts). A kept time ends no key, and loses to any other. A restored one counts like a time that
- * a user has set. Both are stored as negative numbers: twice the time, and 1 more if it is restored.
+ * A deletion can *keep* the time for concurrent writes, whose nodes then *restore* it
+ * (store/data-types/expiry/kept-expiries.ts). A kept time ends no key, and loses to any other. A restored one counts like a
+ * time that a user has *given*. A restored "never" is the *mark of a new life*: it hides the times of an earlier key with
+ * this name. All are stored as negative numbers: twice the time, and 1 more if it is restored.
  *
  * The state is a linked list in `slots` that begins at `head`. Each *actor* (writer) has one slot, with its time or
  * REMOVED. A write also takes its `dot` (sequence number), and returns the new head. `overwrite` removes the times of
@@ -59,7 +60,7 @@ export function isKept(slots: Slots, slot: number): boolean {
   return isOfDeleted(slots, slot) && !hasFlag(-slots.value(slot));
 }
 
-function isRestored(slots: Slots, slot: number): boolean {
+export function isRestored(slots: Slots, slot: number): boolean {
   return isOfDeleted(slots, slot) && hasFlag(-slots.value(slot));
 }
 
@@ -78,6 +79,17 @@ export function keptSlot(slots: Slots, head: number): number {
 /** A slot with a restored time, the same at all replicas; or NO_SLOT. */
 export function restoredSlot(slots: Slots, head: number): number {
   return latestSlotThat(isRestored, slots, head);
+}
+
+/** The latest time that a user has given; undefined if there is none, or if that ends no key. */
+export function givenTime(slots: Slots, head: number): number | undefined {
+  const slot = latestSlotThat((_, one) => slots.value(one) > 0, slots, head);
+  return slot === NO_SLOT || slots.value(slot) >= INCOMPLETE ? undefined : slots.value(slot);
+}
+
+/** Whether the state has a time that ends the key, or that may come to. */
+export function mayEnd(slots: Slots, head: number): boolean {
+  return latestSlotThat((_, slot) => hasTime(slots, slot) && timeIn(slots, slot) !== NEVER, slots, head) !== NO_SLOT;
 }
 
 /** Whether the state has a kept or a restored time. */

@@ -25,6 +25,8 @@ type Table = { readonly [Type in BuiltIn]: Readonly<Record<keyof Schema[Type]['w
 
 const PLAIN: WriteKind = {};
 const ADDS: WriteKind = { isReversible: true };
+/** It can empty its key, whose expiry must then not return to the client's next write (ids/repairs/write-order.ts). */
+const EMPTIES: WriteKind = { isRemoval: true };
 const overwrites = (address: Address): WriteKind => ({ address });
 const removes = (address: Address): WriteKind => ({ address, isRemoval: true });
 
@@ -44,15 +46,15 @@ const TABLE: Table = {
   },
   counter: {
     increment: { isReversible: true, supersedesSums: true },
-    take: { supersedesSums: true },
-    reset: PLAIN,
-    delete: PLAIN,
+    take: { ...EMPTIES, supersedesSums: true },
+    reset: EMPTIES,
+    delete: EMPTIES,
   },
   gauge: { add: PLAIN, set: PLAIN },
   register: { set: overwrites('key'), increment: ADDS, delete: removes('key') },
   set: { add: overwrites('element'), delete: removes('element'), clear: removes('key') },
-  log: { append: ADDS, clear: PLAIN, raiseCap: PLAIN },
-  window: { add: ADDS, clear: PLAIN },
+  log: { append: ADDS, clear: EMPTIES, raiseCap: PLAIN },
+  window: { add: ADDS, clear: EMPTIES },
   flag: { enable: overwrites('key'), disable: removes('key') },
   map: {
     set: overwrites('name'),
@@ -78,24 +80,24 @@ const TABLE: Table = {
     recoverUp: PLAIN,
     raiseMax: PLAIN,
     lowerMin: PLAIN,
-    delete: PLAIN,
+    delete: EMPTIES,
   },
   presence: { join: PLAIN, leave: removes('element') },
-  doc: { apply: PLAIN, delete: PLAIN },
-  unique: { add: PLAIN, clear: PLAIN },
-  quantiles: { add: PLAIN, clear: PLAIN },
-  top: { add: PLAIN, clear: PLAIN },
-  peak: { report: PLAIN, clear: PLAIN },
+  doc: { apply: PLAIN, delete: EMPTIES },
+  unique: { add: PLAIN, clear: EMPTIES },
+  quantiles: { add: PLAIN, clear: EMPTIES },
+  top: { add: PLAIN, clear: EMPTIES },
+  peak: { report: PLAIN, clear: EMPTIES },
   list: {
     append: PLAIN,
     prepend: PLAIN,
     insertBefore: PLAIN,
     insertAfter: PLAIN,
     set: PLAIN,
-    delete: PLAIN,
-    clear: PLAIN,
+    delete: EMPTIES,
+    clear: EMPTIES,
   },
-  stream: { append: PLAIN, trim: PLAIN, delete: PLAIN, clear: PLAIN },
+  stream: { append: PLAIN, trim: EMPTIES, delete: EMPTIES, clear: EMPTIES },
 };
 
 /** All rows have one shape, because each write reads some. */
@@ -126,6 +128,6 @@ export function canBeTakenBack(code: number): boolean {
 }
 
 export function mayOverwrite(code: number): boolean {
-  const { address, leavesVersions } = kindOfWrite(code);
-  return address !== undefined || leavesVersions === true;
+  const { address, isRemoval, leavesVersions } = kindOfWrite(code);
+  return address !== undefined || isRemoval === true || leavesVersions === true;
 }

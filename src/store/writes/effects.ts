@@ -59,7 +59,10 @@ export class Effects {
 /** What the data types need of write-ids.ts, which imports them. */
 export interface IdHooks {
   readonly hasDuplicates: boolean;
-  readonly order: { keepUnchanged(key: string, names: readonly string[], from: number, isWhole?: boolean): void };
+  readonly order: {
+    keepUnchanged(key: string, names: readonly string[], from: number, isWhole?: boolean): void;
+    testOfMovedClients(): (write: { readonly actor: number; readonly dot: number }) => boolean;
+  };
   /** @param place a key, and then perhaps a field or member */
   hasStaleVersionsAt(place: readonly string[]): boolean;
   noteRemoval(kind: 'take' | 'conversion', key: string, field?: string): void;

@@ -12,7 +12,8 @@ import * as type from '../../crdt/containers/list.js';
 import type { Engine } from '../../store/engine.js';
 import type { OnStore, RecordedOp, Scene, Subject } from '../subject.js';
 import { byName, INCONSISTENT_READS, isFull, liveElements } from './containers.js';
-import { type RegisterOp, registerSubject } from './register.js';
+import { registerSubject } from './register.js';
+import type { RegisterOp } from './register-value.js';
 
 type Elements = (readonly [id: string, value: Value])[];
 

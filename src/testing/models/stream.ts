@@ -18,7 +18,7 @@ import { METADATA_PREFIX } from '../../store/writes/elements/stream-entries.js';
 import { containerCell, type OnStore, type RecordedOp, type Scene, type Subject } from '../subject.js';
 import { INCONSISTENT_READS, isFull, liveElements } from './containers.js';
 import { elementSubject, REMOVAL, shownElements } from './list.js';
-import type { RegisterOp } from './register.js';
+import type { RegisterOp } from './register-value.js';
 
 const CONSUMER = 'c';
 const ENTRIES_PER_READ = 1;

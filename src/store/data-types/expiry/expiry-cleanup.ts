@@ -257,7 +257,8 @@ export class ExpiryCleanup {
     // When an unreachable member returns, the node that set the expiry gets TAKEOVER_MS again to remove the key.
     const isOverdue = ageMs >= TAKEOVER_MS && (!isPastForAll || now - this.#lastUnreachableAt >= TAKEOVER_MS);
     const isOwnTask = isOverdue || this.#isResponsible(expiryCell);
-    const mayRemove = isPastEverywhere && !this.#access.isFenced && isOwnTask;
+    const mayRemove =
+      isPastEverywhere && !this.#access.isFenced && isOwnTask && !this.#keptExpiries.holdsBack(expiryCell);
     const leastMs = isOwnTask ? FIRST_RETRY_MS : FOREIGN_RETRY_MS;
     const retryMs = Math.min(Math.max(leastMs, ageMs * RETRY_SHARE_OF_AGE), this.#maxRetryMs);
     if (!mayRemove) return expiryIndex.retryAfter(expiryCell, retryMs);

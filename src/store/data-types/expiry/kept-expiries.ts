@@ -1,25 +1,34 @@
 /**
- * Gives what survives a deletion the expiry that the key had. A deletion spares concurrent writes, and without an expiry
- * they would stay for ever.
+ * Decides about the expiry of a key whose deletion or creation has met concurrent writes. It acts only on evidence, so in
+ * doubt a key stays.
  *
- * The deletion turns the expiry into a *kept* one (crdt/scalars/expiry.ts), which readers ignore. Its node, or the heir,
- * *restores* that if the key shows again, and clears it once no concurrent write can arrive. A write that creates the key
- * anew replaces it by "never", which also wins over a concurrent deletion's kept expiry and over a restored one.
+ * A deletion turns the expiry into a *kept* one, and a creation over the remains of a key writes the *mark of a new life*
+ * (crdt/scalars/expiry.ts). Both leave the key without an expiry. Only a node that had the expiry, and whose own writes are
+ * still in the key, knows that they were made under it. That node gives it back:
  *
- * The survivor may be the duplicate of a deleted write, which a repair removes at any later time (ids/repairs/). Repairs
- * ignore kept and restored expiries alike. If the survivor goes, its restored expiry is kept again, because further
- * writes may be on their way.
+ *   a survivor      `us` deletes a limiter that ends at 12:00, while `eu` counts a request. `eu` *restores* 12:00.
+ *   a failover      A client deletes a key at `us`, and writes to it at `eu`, which lacks the deletion. That write began a new
+ *                   life, so `eu` writes the mark instead. It also replaces its restored time if it hears of the move later.
+ *   two creations   Both regions create the key, and `eu` gives it a time, which the mark of `us` hides. `eu` sets it again.
+ *                   A mere renewal of the deleted key has left no writes, and stays hidden.
  *
- * Example: `us` deletes a rate limiter that ends at 12:00, while `eu` counts a request. `us` receives that increment, and
- * lets the counter end at 12:00 again.
+ * The node of a kept time, or its heir, clears it once no concurrent write can arrive. A survivor may be a duplicate, which a
+ * repair removes at any later time (ids/repairs/). Its restored time is then kept again, for writes that are on their way.
  *
  * Cost: one further write per deletion of a key with an expiry, and the expiry's cell until all members have the deletion.
  */
+import { NEVER } from '../../../base/expiry-time.js';
 import { NO_SLOT } from '../../../crdt/memory/slots.js';
+import { mayTakeExpiryOfReplaced } from '../../../crdt/register/register-carried.js';
+import { register } from '../../../crdt/register/register.js';
 import {
   dropKept,
+  expireAt,
   expiry,
+  givenTime,
   isKept,
+  isRestored,
+  keep,
   keptSlot,
   latestSlot,
   restore,
@@ -31,70 +40,177 @@ import type { Access } from '../../writes/access.js';
 import { mayWriteInBackground } from '../../writes/background-writes.js';
 import { EXPIRED, LIVE } from '../../replica/cells/cells.js';
 import { usesExpiryCell } from '../../replica/deadlines/expiry-index.js';
-import { keepExpiryOfDeleted, removeExpiry } from './key-expiry.js';
+import { type Dot, dotsAt } from '../versions.js';
+import { keepExpiryOfDeleted, removeExpiry, setRegisterExpiry } from './key-expiry.js';
 
 const SWEEP_MS = 200;
 const KEYS_PER_STEP = 500;
 
+type IsSettled = (cell: number, write: Dot) => boolean;
+type HasMovedOn = (write: Dot) => boolean;
+
 export class KeptExpiries {
   readonly #access: Access;
+  /** The keys that a kept time or a mark has just left without their expiry, and the writes that had arrived before. */
+  readonly #stripped = new Map<string, VersionVector>();
+  /** The keys whose expiry this node has restored, while a member may lack their deletion. */
+  readonly #restored = new Map<string, Dot>();
   #nextSweepAt = Number.NEGATIVE_INFINITY;
 
   constructor(access: Access) {
     this.#access = access;
+    const { cells, expiryIndex, vv } = access.replica;
+    expiryIndex.onStripped = (cell) => {
+      if (this.#hasSurvivor(cell)) this.#stripped.set(cells.name(cell), vv.clone());
+    };
+  }
+
+  /** Whether the time of an expired key may still change here, so that the key must not be removed yet. */
+  holdsBack(expiryCell: number): boolean {
+    const { cells, expiryIndex } = this.#access.replica;
+    if (cells.tag(expiryCell) === expiry.tag)
+      return this.#restored.size > 0 && this.#restored.has(cells.name(expiryCell));
+    return expiryIndex.kept.size > 0 && cells.cellsWithNameOf(expiryCell).some((cell) => expiryIndex.kept.has(cell));
   }
 
   /** Call it in each step in which no large frame is being merged. @param now of a monotonic clock */
   run(now: number): void {
-    const { frontier, isFenced, replica } = this.#access;
-    const { actors, cells, changes, cluster, expiryIndex, keyBirths, slots, vv } = replica;
-    if (now < this.#nextSweepAt || isFenced) return;
-    if (expiryIndex.kept.size === 0 || !mayWriteInBackground(replica, this.#access, 'serving')) return;
+    const { ids, replica } = this.#access;
+    const isSweep = now >= this.#nextSweepAt && replica.expiryIndex.kept.size + this.#restored.size > 0;
+    if ((!isSweep && this.#stripped.size === 0) || !mayWriteInBackground(replica, this.#access, 'joined')) return;
+    let test: HasMovedOn | undefined;
+    const hasMovedOn: HasMovedOn = (write) => (test ??= ids?.order.testOfMovedClients())?.(write) === true;
+    for (const [key, arrived] of takeSome(this.#stripped)) this.#giveBack(key, arrived, hasMovedOn);
+    let hasBacklog = false;
+    if (isSweep) {
+      const isSettled = this.#testOfSettled();
+      const sizeBefore = this.#restored.size;
+      for (const [key, deletion] of takeSome(this.#restored)) this.#review(key, deletion, isSettled, hasMovedOn);
+      hasBacklog = this.#sweep(isSettled) || sizeBefore - this.#restored.size > KEYS_PER_STEP / 2;
+      this.#nextSweepAt = hasBacklog ? now : now + SWEEP_MS;
+    }
+    if (hasBacklog || this.#stripped.size > 0) replica.changes.requestStep();
+  }
+
+  #testOfSettled(): IsSettled {
+    const { frontier, replica } = this.#access;
+    const { cluster, keyBirths, vv } = replica;
     const byAll = frontier.awaited('expiry').length > 0 ? new VersionVector() : cluster.settled(vv);
     const byPresent = cluster.settled(vv, 'present');
     const firstPeriod = frontier.horizon('expiry', 'present')?.firstPeriod ?? Number.POSITIVE_INFINITY;
+    // A member that is away cannot have written to a key that was created after it had left.
+    return (cell, { actor, dot }) => (keyBirths.periodOf(cell) >= firstPeriod ? byPresent : byAll).get(actor) >= dot;
+  }
+
+  // Giving an expiry back.
+
+  #giveBack(key: string, arrived: VersionVector, hasMovedOn: HasMovedOn): void {
+    const { cells, slots } = this.#access.replica;
+    const cell = this.#access.expiryCell(key);
+    const latest = latestSlot(slots, cells.head(cell));
+    if (latest === NO_SLOT) return;
+    const time = timeIn(slots, latest);
+    if (isKept(slots, latest) && time !== NEVER && this.#hasOwnWrite(key)) {
+      const deletion = { actor: slots.actor(latest), dot: slots.dot(latest) };
+      const isNewLife = hasMovedOn(deletion);
+      this.#write(cell, restore, isNewLife ? NEVER : time);
+      if (!isNewLife) this.#restored.set(key, deletion);
+    } else if (isRestored(slots, latest) && time === NEVER) {
+      const given = givenTime(slots, cells.head(cell));
+      // A later write may have gone to the new key.
+      if (given !== undefined && this.#hasOwnWrite(key, arrived)) this.#write(cell, expireAt, given);
+    }
+  }
+
+  /** A key that is too large to search counts as having one. */
+  #hasOwnWrite(key: string, among?: VersionVector): boolean {
+    const { replica } = this.#access;
+    const isOwn = ({ actor, dot }: Dot): boolean =>
+      replica.actors.get(actor).node === replica.node && dot <= (among?.get(actor) ?? dot);
+    return this.#access.typeOf(key) !== undefined && dotsAt(replica, [key])?.some(isOwn) !== false;
+  }
+
+  /** The deleting client may have moved to a third node, whose writes arrive later. */
+  #review(key: string, deletion: Dot, isSettled: IsSettled, hasMovedOn: HasMovedOn): void {
+    const { cells, slots } = this.#access.replica;
+    const cell = this.#access.expiryCell(key);
+    const latest = latestSlot(slots, cells.head(cell));
+    if (latest === NO_SLOT || !isRestored(slots, latest) || timeIn(slots, latest) === NEVER) return;
+    if (hasMovedOn(deletion)) this.#write(cell, restore, NEVER);
+    else if (!isSettled(cell, deletion)) this.#restored.set(key, deletion);
+  }
+
+  // Clearing what is left of deleted keys.
+
+  /** Returns whether many more cells are due. */
+  #sweep(isSettled: IsSettled): boolean {
+    const { actors, cells, cluster, expiryIndex, self, slots, vv } = this.#access.replica;
     const count = Math.min(KEYS_PER_STEP, expiryIndex.kept.size);
-    const dotBefore = vv.get(replica.self);
+    const dotBefore = vv.get(self);
     let [left, ownCount] = [count, 0];
     for (const cell of expiryIndex.kept) {
       if (left-- === 0) break;
       expiryIndex.kept.delete(cell);
       const slot = cells.exists(cell) && cells.tag(cell) === expiry.tag ? this.#undecidedSlot(cell) : NO_SLOT;
       if (slot === NO_SLOT) continue;
+      const isFinal = isSettled(cell, { actor: slots.actor(slot), dot: slots.dot(slot) });
+      // The node of the survivor may not have had its turn yet. `noteVanished` brings the cell back.
+      if (isFinal && isKept(slots, latestSlot(slots, cells.head(cell))) && this.#hasSurvivor(cell)) continue;
       expiryIndex.kept.add(cell);
-      const [actor, dot] = [slots.actor(slot), slots.dot(slot)];
-      if (!cluster.isSelfOrHeirOf(actors.get(actor).node)) continue;
+      if (!cluster.isSelfOrHeirOf(actors.get(slots.actor(slot)).node)) continue;
       ownCount++;
-      // A member that is away cannot have written to a key that was created after it had left.
-      const settled = keyBirths.periodOf(cell) >= firstPeriod ? byPresent : byAll;
-      if (isKept(slots, slot)) this.#decide(cell, /* isSettled */ settled.get(actor) >= dot);
-      else keepExpiryOfDeleted(this.#access, cells.name(cell));
+      if (isKept(slots, slot)) this.#clearKept(cell, isFinal);
+      else this.#withdrawRestored(cell);
     }
-    const hasBacklog = count === KEYS_PER_STEP && vv.get(replica.self) - dotBefore > ownCount / 2;
-    this.#nextSweepAt = hasBacklog ? now : now + SWEEP_MS;
-    if (hasBacklog) changes.requestStep();
+    return count === KEYS_PER_STEP && vv.get(self) - dotBefore > ownCount / 2;
   }
 
-  /** The slot of a restored expiry that has lost its survivor, or else of a kept one; or NO_SLOT. */
+  /** The slot of a restored time that has lost its survivor or hides a given one, or else of a kept time; or NO_SLOT. */
   #undecidedSlot(cell: number): number {
     const { cells, slots } = this.#access.replica;
-    const restored = restoredSlot(slots, cells.head(cell));
-    const isOrphan = restored !== NO_SLOT && !cells.hasFlag(cell, EXPIRED) && !this.#hasSurvivor(cell);
-    return isOrphan ? restored : keptSlot(slots, cells.head(cell));
+    const head = cells.head(cell);
+    const restored = restoredSlot(slots, head);
+    if (restored === NO_SLOT) return keptSlot(slots, head);
+    const isOrphan = !cells.hasFlag(cell, EXPIRED) && !this.#hasSurvivor(cell);
+    const time = timeIn(slots, restored);
+    const hidesGiven = time !== NEVER && (givenTime(slots, head) ?? time) < time;
+    return isOrphan || hidesGiven ? restored : keptSlot(slots, head);
   }
 
-  #decide(cell: number, isSettled: boolean): void {
+  #withdrawRestored(cell: number): void {
+    const { cells, slots } = this.#access.replica;
+    const given = givenTime(slots, cells.head(cell));
+    if (given !== undefined && (cells.hasFlag(cell, EXPIRED) || this.#hasSurvivor(cell)))
+      this.#write(cell, expireAt, given);
+    else keepExpiryOfDeleted(this.#access, cells.name(cell));
+  }
+
+  #clearKept(cell: number, isSettled: boolean): void {
     const access = this.#access;
     const { cells, self, slots } = access.replica;
-    const hasSurvivor = this.#hasSurvivor(cell);
-    const latest = latestSlot(slots, cells.head(cell));
-    const time = timeIn(slots, latest);
-    if (hasSurvivor && isKept(slots, latest)) access.mutate(cell, (head, dot) => restore(slots, head, self, dot, time));
-    else if (!isSettled) return;
+    if (this.#passToRegister(cell) || !isSettled) return;
     // A concurrent write has brought an expiry of its own, which may have hidden it by now.
-    else if (hasSurvivor || cells.hasFlag(cell, EXPIRED))
+    if (this.#hasSurvivor(cell) || cells.hasFlag(cell, EXPIRED))
       access.mutate(cell, (head, dot) => dropKept(slots, head, self, dot));
     else removeExpiry(access, cells.name(cell));
+  }
+
+  /** An edit such as APPEND has replaced the key by a register, while another node has changed its expiry. */
+  #passToRegister(cell: number): boolean {
+    const { cells, slots } = this.#access.replica;
+    const latest = latestSlot(slots, cells.head(cell));
+    const time = slots.value(latest) === NEVER ? NEVER : givenTime(slots, cells.head(cell));
+    if (time === undefined) return false;
+    const edited = cells.cellsWithNameOf(cell).find((other) => cells.tag(other) === register.tag);
+    if (edited === undefined || !mayTakeExpiryOfReplaced(slots, cells.head(edited), time)) return false;
+    setRegisterExpiry(this.#access, edited, time);
+    this.#write(cell, keep, NEVER);
+    return true;
+  }
+
+  #write(cell: number, change: typeof expireAt, time: number): void {
+    const { self, slots } = this.#access.replica;
+    this.#access.mutate(cell, (head, dot) => change(slots, head, self, dot, time));
   }
 
   #hasSurvivor(cell: number): boolean {
@@ -103,4 +219,14 @@ export class KeptExpiries {
       .cellsWithNameOf(cell)
       .some((other) => replica.cells.hasFlag(other, LIVE) && usesExpiryCell(replica.type(other)));
   }
+}
+
+/** Removes the entries for one step from the front of a queue. */
+function takeSome<T>(queue: Map<string, T>): [string, T][] {
+  const taken: [string, T][] = [];
+  for (const entry of queue) {
+    if (taken.push(entry) > KEYS_PER_STEP) break;
+    queue.delete(entry[0]);
+  }
+  return taken.slice(0, KEYS_PER_STEP);
 }

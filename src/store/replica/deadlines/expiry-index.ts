@@ -34,7 +34,7 @@
  */
 import type { Crdt } from '../../../crdt/crdt.js';
 import { NEVER } from '../../../base/expiry-time.js';
-import { expiry, hasTimeOfDeleted, isPermanent, restoredSlot } from '../../../crdt/scalars/expiry.js';
+import { expiry, hasTimeOfDeleted, isPermanent } from '../../../crdt/scalars/expiry.js';
 import { map } from '../../../crdt/containers/map.js';
 import { NO_SLOT } from '../../../crdt/memory/slots.js';
 import { EXPIRED, EXPIRES, NO_CELL, NO_PARENT, WATCHED, CONTESTED, LIVE } from '../cells/cells.js';
@@ -79,10 +79,14 @@ export class ExpiryIndex {
   onExpired: ((key: string) => void) | undefined;
   /** Called when a hidden key with a separate expiry cell no longer has a time. It must not use the store. */
   onExpiredCleared: ((expiryCell: number) => void) | undefined;
+  /** Called when a kept time or the mark of a new life has left a key without its expiry. It must not write. */
+  onStripped: ((expiryCell: number) => void) | undefined;
+  /** Called when a key that has not expired has lost its content, but not its expiry. It must not use the store. */
+  onEmptied: ((keyCell: number) => void) | undefined;
   /** Number of hidden keys with a separate expiry cell. */
   #hiddenCount = 0;
-  /** Until a time has been restored, `noteVanished` costs nothing. */
-  #hasRestored = false;
+  /** Until a time has been kept or restored, `noteVanished` costs nothing. */
+  #hasKept = false;
   /** This node's last write before the steady clock was last set. */
   #dotAtJump = 0;
   readonly #replica: ReplicaCore;
@@ -149,12 +153,13 @@ export class ExpiryIndex {
     if (cells.tag(cell) !== expiry.tag) return;
     if (!hasTimeOfDeleted(slots, cells.head(cell))) return void this.kept.delete(cell);
     this.kept.add(cell);
-    this.#hasRestored ||= restoredSlot(slots, cells.head(cell)) !== NO_SLOT;
+    this.#hasKept = true;
   }
 
-  /** Call it when a key has disappeared, because it may leave a restored expiry behind. */
+  /** Call it when a key has disappeared, because it may leave a kept or restored expiry behind. */
   noteVanished(keyCell: number): void {
-    if (this.#hasRestored) for (const cell of this.#replica.cells.cellsWithNameOf(keyCell)) this.#noteIfKept(cell);
+    if ((this.#replica.cells.flags(keyCell) & (EXPIRES | EXPIRED)) === EXPIRES) this.onEmptied?.(keyCell);
+    if (this.#hasKept) for (const cell of this.#replica.cells.cellsWithNameOf(keyCell)) this.#noteIfKept(cell);
   }
 
   /** Sets EXPIRES on a key's cell, and copies EXPIRED from its expiry cell. Called when either cell is created. */
@@ -336,6 +341,7 @@ export class ExpiryIndex {
       this.#setFlagsOfCell(cell, flags);
       this.#replica.reindex(cell);
     }
+    if (flags === NO_EXPIRY && this.kept.has(expiryCell)) this.onStripped?.(expiryCell);
   }
 
   #setFlagsOfCell(cell: number, flags: number): void {

@@ -197,7 +197,7 @@ export function setField(store: Engine, map: MapHandle, field: string, value: Ui
  */
 function expiryToRestore(store: Engine, map: MapHandle): ExpiryOptions | undefined {
   const expireAt = map.size() === 1 ? store.expiryTime(map.key) : undefined;
-  return expireAt === undefined ? undefined : { expireAt };
+  return expireAt === undefined || expireAt === Number.POSITIVE_INFINITY ? undefined : { expireAt };
 }
 
 function removeFields(fields: Elements, request: Request, context: Context): void {

@@ -274,7 +274,7 @@ function set({ store, strings, reply, client: { permissions } }: Context, reques
   // Overwriting a key of another type deletes that key, which also needs the permission to delete.
   if (!permissions.isAdmin && store.byteKeys.hasOtherType(request.keySpan(1)))
     strings.checkReplacement(permissions, request.key(1));
-  const newExpiry = (flags & KEEP_TTL) === 0 ? expiry : strings.expiryOf(request.key(1));
+  const newExpiry = (flags & (KEEP_TTL | NX)) === KEEP_TTL ? store.byteKeys.keptTtl(request.keySpan(1)) : expiry;
   if (newExpiry === PAST) strings.delete(request.key(1));
   else if ((flags & NX) !== 0) strings.create(request, newExpiry);
   else if (returnsOldValue) strings.exchange(request, newExpiry);

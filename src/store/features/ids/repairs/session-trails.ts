@@ -88,16 +88,23 @@ export class SessionTrails {
 
   /** Of each list with spans of the actor, the last one that begins early enough. */
   #find(actor: number, isEarly: (span: Span) => boolean): ActorSpan[] {
-    const lists = [...this.#latest.filter(([span]) => span?.actor === actor), this.#sortedOf(actor)];
-    return lists.flatMap((spans) => {
-      let [low, high] = [0, spans.length];
-      while (low < high) {
-        const middle = (low + high) >>> 1;
-        if (isEarly(spans[middle] as Span)) low = middle + 1;
-        else high = middle;
-      }
-      return spans[low - 1] ?? [];
-    });
+    return this.#listsOf(actor).flatMap((spans) => spans[countWhile(spans, isEarly) - 1] ?? []);
+  }
+
+  /** The spans up to a write, at all actors but one. */
+  spansUpTo(write: number, except: number): ActorSpan[] {
+    return [...this.#actors]
+      .flatMap((actor) => (actor === except ? [] : this.#listsOf(actor)))
+      .flatMap((spans) =>
+        spans.slice(
+          0,
+          countWhile(spans, ({ first }) => first <= write),
+        ),
+      );
+  }
+
+  #listsOf(actor: number): (readonly ActorSpan[])[] {
+    return [...this.#latest.filter(([span]) => span?.actor === actor), this.#sortedOf(actor)];
   }
 
   #sortedOf(actor: number): readonly ActorSpan[] {
@@ -121,4 +128,15 @@ export class SessionTrails {
     const actor = trail && actorNamed(this.#access.replica, trailOf);
     return trail === undefined || actor === undefined ? [] : spansIn(trail).map((span) => ({ ...span, actor }));
   }
+}
+
+/** A binary search for the end of the items at the start of a list that pass a test. */
+export function countWhile<T>(items: readonly T[], isEarly: (item: T) => boolean): number {
+  let [low, high] = [0, items.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (isEarly(items[middle] as T)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }

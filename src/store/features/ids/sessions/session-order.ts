@@ -48,6 +48,10 @@ export class SessionOrder {
   #nextFrom = 0;
   /** The session is in doubt until this dot is stable. It is infinite until the record of the session is saved. */
   #doubtDot: number | undefined;
+  /** Whether a record of overwrites shows the present doubt. */
+  #isDoubtRecorded = false;
+  /** The last write of this turn, or 0. */
+  #lastWrite = 0;
   #dotBeforeWrite = 0;
   #lastHadId = false;
   #overwrites: StoredOverwrite[] = [];
@@ -73,6 +77,7 @@ export class SessionOrder {
 
   /** Call it before each write. @param done the last write that is known to be executed */
   noteWrite(write: number, done: number, once: Once): void {
+    this.#lastWrite = write;
     if (!this.#hasMoved) return;
     // The former node may have the writes that this one skips, and those that the client sends again.
     if (write > done + 1 || once !== undefined) this.beginDoubt();
@@ -82,6 +87,7 @@ export class SessionOrder {
   /** Call it when another process may have executed writes of the session that this one lacks. */
   beginDoubt(): void {
     if (this.#order.hasOtherNodes) this.#doubtDot = Number.POSITIVE_INFINITY;
+    this.#isDoubtRecorded = false;
     this.#recorded.clear();
   }
 
@@ -95,6 +101,7 @@ export class SessionOrder {
     this.#order.isInDoubt = this.isInDoubt;
     this.#dotBeforeWrite = this.#dot;
     if (this.#first !== 0) return;
+    this.#order.beginSpan();
     this.#first = write;
     this.#from = this.#dot;
     this.#missedUpdates = this.#order.missedUpdates;
@@ -105,6 +112,7 @@ export class SessionOrder {
     this.#order.isInDoubt = false;
     const [first, from] = [this.#first, this.#from];
     this.#first = 0;
+    if (first !== 0) this.#order.endSpan();
     if (first === 0 || last < first) return;
     const to = this.#dot;
     const hasMissed = this.#order.missedUpdates !== this.#missedUpdates;
@@ -133,6 +141,7 @@ export class SessionOrder {
   #recordOverwrites(): void {
     if (this.#overwrites.length === 0) return;
     const dot = this.#dot;
+    this.#isDoubtRecorded = true;
     this.#order.recordOverwrites(this.#session, this.#overwrites);
     if (this.#nextFrom === dot) this.#nextFrom = this.#dot;
     [this.#overwrites, this.#places] = [[], 0];
@@ -141,6 +150,10 @@ export class SessionOrder {
   /** Call it before each change of the session's record. Returns the trail for it. */
   prepareSave(done: number): Uint8Array | undefined {
     this.endSpan(done);
+    // Even an increment may begin a new life of a key that the client has deleted (expiry/kept-expiries.ts).
+    if (this.isInDoubt && !this.#isDoubtRecorded && this.#lastWrite !== 0 && this.#overwrites.length === 0)
+      this.#overwrites.push(this.#order.overwriteOf(this.#lastWrite, false, [], this.#dot));
+    this.#lastWrite = 0;
     this.#recordOverwrites();
     if (this.#doubtDot !== undefined && this.#doubtDot <= this.#order.stableDot()) this.#doubtDot = undefined;
     return this.#trail.bytes;
