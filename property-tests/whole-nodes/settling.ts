@@ -68,14 +68,18 @@ function evictAbsent(world: World): void {
     });
 }
 
-/** Resets a node that all others have forgotten, because they were restored from older snapshots, once a node asks for it. */
+/**
+ * A node that all others have forgotten, because they were restored from older snapshots, asks for its reset. If it is
+ * not ready, the operator acts only once the healthy nodes serve: they must not need that reset.
+ */
 function resetForgotten(world: World): void {
   if (!world.faults.includes('join')) return;
-  const reasons = world.running.map((one) => world.loop.inspect(one, () => one.node?.joiningReason));
+  const asksForReset = ({ node }: Process): boolean => node?.parts.replicator.membership.divergence !== undefined;
+  const doHealthyServe = world.running.every((one) => one.isReady === true || asksForReset(one));
   for (const process of world.running) {
     const isDiverged =
       holdingsOf(process).some(({ parts }) => parts.replicator.membership.divergence !== undefined) ||
-      reasons.some((reason) => reason?.includes(`restart ${process.name} without data`));
+      (doHealthyServe && asksForReset(process));
     if (!excuse(world, 'lost machine', isDiverged)) continue;
     world.kill(process, /* losesPower */ false);
     world.files.remove(folderOf(process.name));
