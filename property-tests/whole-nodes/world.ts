@@ -226,6 +226,7 @@ export class World implements Environment {
   async #serve(process: Process, node: InternalNode): Promise<void> {
     const partitions = (node.parts.partitions as PartitionedNode | undefined)?.partitions;
     Object.assign(process, { node, partitions });
+    this.program.import('node/create-node.js').promiseSuccessor(node);
     for (const listener of this.onLoad) listener(process);
     partitions?.onChange.add(() => {
       this.#noteMap(partitions);

@@ -71,7 +71,7 @@ export const ERRORS = {
   DIVERGED_WRITES:
     'After a crash, one of the two nodes still has writes that all others have replaced; the message names the node. Take a backup of that node if it may have other writes that no member has. Then restart it without data, with merganser reset: it receives the current data from the others.',
   DUPLICATE_NODE:
-    'Another running process has the same node name, so this node takes no writes. A server then exits with status 1, and joins at its next start if the other process has ended. If both are to run, give each its own --node name.',
+    'Another running process has the same node name, so this node takes no writes. A server then exits with status 1, and can join once the other process has stayed away for a while. If both are to run, give each its own --node name.',
   DUPLICATE_LINK: 'Both nodes dialled each other at once, and this connection was the surplus one. Nothing to do.',
   SELF_LINK: 'An address in --join leads to this node itself. That is harmless, unless another node was meant.',
   PEER_SILENT: 'The peer has not sent anything for longer than the limit. The node dials it again by itself.',

@@ -11,6 +11,7 @@ import {
   closeForRejoin,
   closeForReset,
   createNode,
+  promiseSuccessor,
   startSuccessor,
 } from '../node/create-node.js';
 import { DEFAULT_HOST, DEFAULT_STOP_MS, type ListenAddress, urlHost, WILDCARD_HOSTS } from '../node/runtime/config.js';
@@ -128,6 +129,7 @@ export class ServerNode {
     };
     const node = await (predecessor === undefined ? createNode(options) : startSuccessor(predecessor, options));
     this.node = node;
+    promiseSuccessor(node);
     thisProcess.resets.set(node, () => this.#reset(node));
     this.#listen = { ...listen, port: portOf(new URL(node.url as string)) };
     this.#watchAdmission(node);

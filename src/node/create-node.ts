@@ -59,6 +59,11 @@ export async function startSuccessor(
   return node;
 }
 
+/** Promises that `closeForRejoin` and `startSuccessor` follow an eviction. The node may then end its run by itself. */
+export function promiseSuccessor(node: MerganserNode): void {
+  node.parts.replicator.membership.ownIncarnation.hasSuccessor = true;
+}
+
 /** Closes an evicted node so that its successor gets all its data, with or without a data folder. */
 export async function closeForRejoin(node: MerganserNode): Promise<Predecessor> {
   const partitioned = node.parts.partitions && (await import('./partitions/partitioned-node.js'));
@@ -173,7 +178,7 @@ async function startNode(
     const resources = {
       name,
       isTemporary: !hasStableName,
-      previousIncarnation: splitNotice?.above ?? previous,
+      previousIncarnation: Math.max(splitNotice?.above ?? previous, predecessor?.outnumberedBy ?? 0),
       splitNotice,
       startedAt,
       listening,

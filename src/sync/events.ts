@@ -83,4 +83,5 @@ type EventOfThisNode =
   | 'duplicate' // Another process runs under the name of this node.
   | 'rejected' // Every other node refuses this process, so it accepts no writes.
   | 'accepted' // After `rejected`, another node has admitted this process again.
+  | 'outnumbered' // This process ends its run, because an ended one has a higher incarnation number.
   | 'renumbered'; // This process has raised its incarnation number above that of an earlier run known to a peer.

@@ -49,6 +49,11 @@ export interface ReplicatorOptions {
   readonly joining?: boolean;
   /** Whether the node is *temporary*: its name was generated for this process, so no later process will use it. */
   readonly temporary?: boolean;
+  /** A hash of where this process runs, which a restart does not change (wire/handshake.ts). */
+  readonly home?: string | undefined;
+  /** The shortest and the longest time for which an absent member keeps its name against a duplicate (rivals.ts). */
+  readonly reservedMs?: number;
+  readonly maxReservedMs?: number;
   /**
    * Hashes of the object-storage buckets that this node can upload to a backing store. The replicator only passes them
    * on to the other members.
@@ -163,6 +168,9 @@ export const DEFAULTS: Omit<Required<ReplicatorOptions>, 'identity' | 'cluster' 
   addresses: [],
   joining: false,
   temporary: false,
+  home: undefined,
+  reservedMs: 20_000,
+  maxReservedMs: 600_000,
   buckets: [],
   // A getter, because applications register their types after this module was loaded.
   get types() {

@@ -200,7 +200,7 @@ export class Replicator {
     const link = new Link(id, { dialled, isTrusted, certifiedNodes, memberAddress, seedAddress }, this.#store.replica);
     this.#links.add(link);
     this.#heartbeats.noteReceived(link, now);
-    this.#admission.open(link, this.membership.size.isLarge);
+    this.#admission.open(link, this.membership.size.isLarge, now);
   }
 
   /** A member has begun or ended a long command, during which it sends no heartbeats. */
@@ -499,6 +499,8 @@ export class Replicator {
         return this.membership.clusterId.adopt(readClusterIds(r));
       case wire.ABSENCES:
         return this.membership.absences.receive(r, now);
+      case wire.RIVALS:
+        return this.membership.rivals.receive(r, now);
       case wire.INQUIRY:
         return this.inquiries.receive(link, r);
       case wire.DIGEST:
@@ -671,6 +673,7 @@ export class Replicator {
       // writes.
       const { holder } = error;
       if (holder === this.#store.replica.node) this.membership.divergence = message;
+      else this.membership.divergedPeers.add(holder, link.seedAddress);
       this.#links.report('diverged', holder, message);
     }
     // An evicted or outdated peer receives a signed refusal. For other errors, there are no details.

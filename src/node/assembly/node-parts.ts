@@ -49,7 +49,7 @@ import type { InternalErrors } from '../runtime/internal-errors.js';
 import { ghostBudget, keyBudget } from '../memory/budgets.js';
 import type { ConnectionMemory } from '../memory/connection-memory.js';
 import { MemoryControl } from '../memory/memory-control.js';
-import type { ResolvedOptions } from './node-options.js';
+import { addressOf, type ResolvedOptions } from './node-options.js';
 import { NodeRole } from './node-role.js';
 import { RELEASE } from '../runtime/package-folder.js';
 import type { OpenedStorage } from './object-storage.js';
@@ -57,6 +57,7 @@ import { CopyRole } from './copy-role.js';
 import type { CopyHost, PartitionsPort } from './partition-ports.js';
 import { Deflation } from '../cluster/peers/deflate.js';
 import { advertisedAddresses } from '../cluster/peers/advertised-addresses.js';
+import { homeOf } from '../cluster/peers/home.js';
 import { newIdentity } from '../cluster/peers/identity.js';
 import { reachabilityProblems } from '../runtime/reachability.js';
 import { Readiness } from '../cluster/readiness.js';
@@ -285,7 +286,7 @@ export class NodeParts {
     return link === undefined ? this.endpoints.dialFailure(addresses) : undefined;
   }
 
-  #makeReplicator({ isTemporary, listening, credentials, timing }: NodeResources): Replicator {
+  #makeReplicator({ isTemporary, listening, folder, host, credentials, timing }: NodeResources): Replicator {
     const { region, compress, compatibleWith } = this.#options;
     const ofRole = this.role.replicatorOptions();
     return new Replicator(this.engine, {
@@ -296,6 +297,7 @@ export class NodeParts {
       ...(compatibleWith && { protocol: PROTOCOL_OF[compatibleWith] }),
       joining: true,
       temporary: isTemporary,
+      ...(host === undefined && { home: homeOf(region, addressOf(this.#options.listen), folder?.path) }),
       isAlone: () => this.isAlone,
       hasSecret: credentials.secret !== undefined,
       wall: (timing?.clock ?? SYSTEM_CLOCK).now,
@@ -382,6 +384,7 @@ export class NodeParts {
       joinMs,
       returnMs,
       peers: () => this.#supplies(),
+      isDivergedSeed: (url) => membership.divergence === undefined && membership.divergedPeers.hasSeed(url),
       members: () => this.admin.members().filter((member) => membership.hasServed(member.node)),
       hasCaughtUpWith: (member) => this.driver.hasCaughtUpWith(member),
       predatesData: (member) => this.#predatesData(member),

@@ -5,6 +5,8 @@ import type { CarriedData } from '../storage/carried-data.js';
 
 export interface Predecessor {
   readonly name: string;
+  /** An incarnation that the new one must exceed, because the peers know it. */
+  readonly outnumberedBy?: number;
   /** No member dials an evicted node, so the new one dials these. */
   readonly members: SavedTable;
   /** Set if no data folder has all writes. */

@@ -20,6 +20,7 @@ const WARNING_EVENTS: ReadonlySet<PeerEvent> = new Set([
   'rejected',
   'accepted',
   'renumbered',
+  'outnumbered',
 ]);
 
 /** The parts of the node that events concern. */

@@ -15,7 +15,8 @@
  *
  *   1. data that is arriving
  *   2. each seed that may still send its data. Unreachable seeds do not count: otherwise the first node of a cluster
- *      would never start. A node without own data also waits for a seed that is still starting, without a timeout
+ *      would never start. A node without own data also waits for a seed that is still starting, without a timeout.
+ *      A node with own data does not wait for a seed that has diverged writes
  *   3. other nodes that it knows of:
  *      - a link to a serving member, if the member table has one
  *      - the end of any refusal by another node, for example because of this node's clock or version
@@ -84,6 +85,8 @@ export interface ReadinessOptions extends PeerProgress {
   /** How long to wait for members that knew this node before its restart, and may dial it. */
   readonly returnMs: number;
   readonly seeds: () => readonly SeedStatus[];
+  /** Whether the seed at this address has diverged writes, and this node has none. */
+  readonly isDivergedSeed: (url: string) => boolean;
   /** The nodes in the member table that have become ready. */
   readonly members: () => readonly JoiningMember[];
   /** Whether this node has all data that a linked member had when this function was first called for that member. */
@@ -345,6 +348,8 @@ export class Readiness {
     const { url, code, failures, trouble } = seed;
     // During a split, a seed with the other layout counts as cut off.
     if (isAboutLayouts(trouble) && code === 'WRONG_CLUSTER' && this.#options.hasOwnData()) return undefined;
+    // Such a seed must be reset, and has nothing to send after that.
+    if (this.#options.isDivergedSeed(url) && this.#options.hasOwnData()) return undefined;
     switch (phaseOf(seed)) {
       case 'sentAll':
         return undefined;

@@ -289,10 +289,11 @@ export class Copy {
     const { host, map, options } = this.#context;
     const isPatient = performance.now() - this.#loadedAt < options.joinMs;
     const holders = isPatient ? map().holders(this.partition) : map().servers(this.partition);
-    const awaited = holders.find(
-      ({ node }) =>
-        host.replicator.membership.members.get(node)?.linkId !== undefined && !this.parts.driver.hasCaughtUpWith(node),
-    );
+    const { divergence, divergedPeers } = this.parts.replicator.membership;
+    const canSend = (node: string): boolean =>
+      host.replicator.membership.members.get(node)?.linkId !== undefined &&
+      (divergence !== undefined || !divergedPeers.has(node));
+    const awaited = holders.find(({ node }) => canSend(node) && !this.parts.driver.hasCaughtUpWith(node));
     return awaited && `waiting for the writes of ${awaited.node}`;
   }
 

@@ -37,7 +37,7 @@ import type { Reader } from '../../base/bytes.js';
 import { parseCluster, describeLayouts, describeSplit } from '../../base/cluster-name.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_START_AHEAD_MS } from '../../base/limits.js';
-import { PROTOCOL } from '../../base/protocol-version.js';
+import { PROTOCOL, RESERVED_NAMES } from '../../base/protocol-version.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica/replica.js';
 import { requiredProtocol } from '../../store/writes/version-gate.js';
@@ -55,6 +55,7 @@ import type { Membership } from './membership.js';
 export interface AdmissionOptions {
   readonly cluster: string;
   readonly protocol?: number;
+  readonly home?: string | undefined;
   readonly compression?: { readonly hasZstd: boolean } | undefined;
   readonly identity: Identity;
   /** Wall clock, milliseconds since 1970. */
@@ -86,6 +87,7 @@ export class Admission {
     provenRow: undefined,
     hasSentProof: false,
   }));
+  #firstHelloAt: number | undefined;
 
   constructor(replica: Replica, options: AdmissionOptions, links: Links, membership: Membership) {
     this.#replica = replica;
@@ -95,8 +97,12 @@ export class Admission {
   }
 
   /** Sends HELLO on a new link. */
-  open(link: Link, isLargeCluster: boolean): void {
-    const hello = { ...makeHello(this.#replica, this.#options), ...this.#membership.clusterId.forHello(link) };
+  open(link: Link, isLargeCluster: boolean, now: number): void {
+    const hello = {
+      ...makeHello(this.#replica, this.#options),
+      ...this.#membership.clusterId.forHello(link),
+      ...this.#origin(now),
+    };
     this.#handshakes.of(link).challenge = hello.challenge;
     this.#links.send(link, writeHello(isLargeCluster ? { ...hello, tableHash: this.#membership.table.hash } : hello));
   }
@@ -136,7 +142,7 @@ export class Admission {
     const { ownIncarnation, nameOwnership } = this.#membership;
     this.#checkClusterId(link, hello);
     // Throws if this process can have no links any more, or if the peer has the name of this node.
-    ownIncarnation.checkMayLink(hello);
+    ownIncarnation.checkMayLink(hello, now);
     // An incarnation is the start time of a process. If this node restarted with its clock set back, the peer may have
     // writes of a previous process with a higher incarnation. This call then tries to take a still higher one. If it
     // succeeds, it closes the other links, and throws to close this one.
@@ -152,6 +158,13 @@ export class Admission {
     return this.#admitIfBothProved(link, now);
   }
 
+  #origin(now: number): Pick<Hello, 'origin'> {
+    const { home, protocol = PROTOCOL } = this.#options;
+    this.#firstHelloAt ??= now;
+    if (home === undefined || protocol < RESERVED_NAMES) return {};
+    return { origin: { home, ageMs: Math.max(0, Math.floor(now - this.#firstHelloAt)) } };
+  }
+
   #receiveHello(link: Link, hello: Hello, now: number): VersionVector | undefined {
     // The identity in HELLO is only a claim. It is proven once `#admitIfBothProved` has admitted the peer.
     link.process = { node: hello.node, incarnation: hello.incarnation, key: hello.key };
@@ -164,6 +177,7 @@ export class Admission {
     this.#checkIncarnation(hello);
     this.#checkIsMember(link, hello);
     this.#handshakes.of(link).hello = hello;
+    this.#membership.noteRunning(hello, link, now);
     return this.trySendProof(link, now);
   }
 
@@ -271,6 +285,8 @@ export class Admission {
     const member = this.#membership.connect(link, row, now);
     if (member === undefined) return undefined;
     this.#membership.clusterId.noteAdmitted(link, hello);
+    member.home = hello.origin?.home;
+    this.#membership.rivals.noteAdmitted(hello);
     // Release the named version vector, which takes some 200 bytes per actor.
     this.#handshakes.of(link).hello = { ...hello, vv: [] };
     if (hello.tableHash !== undefined) this.#membership.gossip.noteHello(link, hello.tableHash);

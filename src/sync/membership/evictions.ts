@@ -174,7 +174,12 @@ export class Evictions {
    * but the peer still treats it as a member, sends the peer the order.
    */
   relayIfMissed(link: Link, row: MemberRow): void {
-    if (!hasLeftOrWasEvicted(row) && this.#history.has(labelOf(row))) this.relay(link, row);
+    if (!hasLeftOrWasEvicted(row) && this.remembers(row)) this.relay(link, row);
+  }
+
+  /** Whether this node has seen the eviction of a process, whose row it may have dropped since. */
+  remembers(process: ProcessId): boolean {
+    return this.#history.has(labelOf(process));
   }
 
   /** Passes an eviction on to the administration API of a peer. */

@@ -25,19 +25,23 @@
  *
  * A joining node takes over `forgotten` when its table equals that of a connected member.
  *
- * `excludes` handles races with the agreement, and `revokeIfContradicted` an agreement of only a part of the cluster.
+ * `excludes` handles races with the agreement. `revokeIfContradicted` and `revokeIfStillRunning` handle an agreement of
+ * only a part of the cluster.
  *
  * Invariant: nothing is forgotten without the agreement of every member, because each node signs its own row. While a
  * member is away, the rows stay until it returns or is evicted.
  * Cost: each node changes its row twice per round; a round removes at least as many rows as are kept.
  */
 import { assert } from '../../base/assert.js';
+import { MAX_MEMBERS } from '../../base/limits.js';
+import type { Link } from '../link.js';
 import {
   compareRows,
   hasLeftOrWasEvicted,
   isSameProcess,
   type MemberRow,
   type MemberTable,
+  type ProcessId,
   type Proposal,
   type Statement,
 } from './member-table.js';
@@ -47,6 +51,8 @@ import type { OwnRow } from './own-row.js';
 export interface ForgettingOptions {
   /** Number of ended members that stay in the table, for operators. */
   readonly keptMembers: number;
+  /** The silence after which a member counts as down. */
+  readonly downAfterMs: number;
   /** Wall clock, milliseconds since 1970. */
   readonly wall: () => number;
 }
@@ -62,6 +68,8 @@ export class Forgetting {
   /** The inputs of the last `tick`. While both are unchanged, `tick` has nothing to do. */
   #lastHash: number | undefined;
   #peerHadSameTable = false;
+  /** When a peer has first shown an excluded process as running, by the keys of both. */
+  readonly #sightings = new Map<string, number>();
 
   constructor(table: MemberTable, members: Members, own: OwnRow, options: ForgettingOptions) {
     this.#table = table;
@@ -130,7 +138,28 @@ export class Forgetting {
    * @param known the row of the same node in this node's table
    */
   revokeIfContradicted(row: MemberRow, known: MemberRow | undefined, now: number): void {
-    if (!contradictsForgetting(row, known, this.#own.current)) return;
+    if (contradictsForgetting(row, known, this.#own.current)) this.#revoke(now);
+  }
+
+  /**
+   * Revokes the agreement of an incomplete node if a process that it excludes keeps running. Without a complete node on
+   * either side, only this shows that the agreement has missed a member.
+   *
+   * One sighting proves nothing. A new process whose clock is behind takes a later incarnation, and a peer with an old
+   * table soon marks the process as suspect. So the same peer must show it again after `downAfterMs`.
+   * @param process a process that is not in the table, and that the peer of `link` is, or shows as running
+   */
+  revokeIfStillRunning({ key, incarnation }: ProcessId, link: Link, now: number): void {
+    const own = this.#own.current;
+    if (own.complete || incarnation > excludedUpTo(own)) return;
+    const sighting = `${link.process?.key} ${key}`;
+    const since = this.#sightings.get(sighting) ?? now;
+    if (this.#sightings.size >= MAX_MEMBERS) this.#sightings.clear();
+    this.#sightings.set(sighting, since);
+    if (now - since >= this.#options.downAfterMs) this.#revoke(now);
+  }
+
+  #revoke(now: number): void {
     this.#own.announce({ forgotten: 0, forgetting: undefined }, now);
     this.#members.setForgotten(0);
   }

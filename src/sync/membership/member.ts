@@ -35,6 +35,10 @@ export interface Member {
   types: readonly number[];
   /** When this incarnation became known; LONG_AGO if it may be an old member that this node has just met. */
   knownAt: number;
+  /** When this incarnation became known. Unlike `knownAt`, it is never backdated. */
+  metAt: number;
+  /** Where its process runs, if it has had a link to this node (wire/handshake.ts). */
+  home: string | undefined;
 
   // Its writes.
 
@@ -162,6 +166,8 @@ export function newMember({ node, region, incarnation, key, state, types = [] }:
     receivedAt: now,
     contactAt: now,
     knownAt: now,
+    metAt: now,
+    home: undefined,
     wasConnected: false,
     silentSince: now,
     suspectedAt: state === 'suspect' ? now : undefined,

@@ -52,6 +52,7 @@ import { sumOf } from '../traffic.js';
 import type { Goodbye } from '../wire/message.js';
 import { Absences } from './absences.js';
 import { ClusterSize, type SizeSettings } from './cluster-size.js';
+import { DivergedPeers } from './diverged-peers.js';
 import { Evictions } from './evictions.js';
 import { Forgetting, type ForgettingOptions } from './forgetting.js';
 import { Gossip } from './gossip.js';
@@ -62,6 +63,7 @@ import {
   type MemberRow,
   MemberTable,
   type NodeState,
+  type ProcessId,
   statementOf,
   withMark,
   withoutMark,
@@ -71,6 +73,7 @@ import { Members } from './members.js';
 import { type NameOwnershipOptions, NameOwnership } from './name-ownership.js';
 import { OwnIncarnation, type OwnIncarnationOptions } from './own-incarnation.js';
 import { OwnRow, type OwnRowOptions } from './own-row.js';
+import { Rivals, type RivalsOptions } from './rivals.js';
 import { SavedMembers } from './saved-members.js';
 import { Rejection, type RejectionOptions } from './rejection.js';
 import type { TableMessage } from './table-message.js';
@@ -84,6 +87,7 @@ export interface MembershipOptions
     OwnIncarnationOptions,
     ForgettingOptions,
     RejectionOptions,
+    RivalsOptions,
     SizeSettings {
   /** A temporary member, one with a new name at each start, is evicted when it has been down for this long. */
   readonly temporaryMs: number;
@@ -110,6 +114,7 @@ export class Membership {
   readonly size: ClusterSize;
   readonly gossip: Gossip;
   readonly absences: Absences;
+  readonly rivals: Rivals;
   /** Decides which process of a peer may use the peer's name. */
   readonly nameOwnership: NameOwnership;
   /** Reacts if another process has used the name of this node. */
@@ -134,6 +139,7 @@ export class Membership {
    * same write numbers (dots) to new writes. replicator.ts sets the field; this class does not read it.
    */
   divergence: string | undefined;
+  readonly divergedPeers: DivergedPeers = new DivergedPeers();
 
   constructor(store: Engine, options: MembershipOptions, links: Links) {
     const table = new MemberTable(options.maxMembers);
@@ -146,12 +152,14 @@ export class Membership {
     const members = new Members(store.replica.actors, table);
     const gossip = new Gossip(table, links, store.replica.node);
     const evictions = new Evictions(table, members, ownRow, links, options.temporaryMs);
+    const rivals = new Rivals(table, members, links, options, store.replica.node);
     this.members = members;
+    this.rivals = rivals;
     this.gossip = gossip;
     this.absences = new Absences(members, ownRow, links);
     this.evictions = evictions;
-    this.nameOwnership = new NameOwnership(options, links, { table, members, gossip, ownRow, evictions });
-    this.ownIncarnation = new OwnIncarnation(store, options, links, { table, members, ownRow });
+    this.nameOwnership = new NameOwnership(options, links, { table, members, gossip, ownRow, evictions, rivals });
+    this.ownIncarnation = new OwnIncarnation(store, options, links, { table, members, ownRow, evictions, rivals });
     this.savedMembers = new SavedMembers(table, members, ownRow, options);
     this.#ownRow = ownRow;
     this.#forgetting = new Forgetting(table, members, ownRow, options);
@@ -310,6 +318,7 @@ export class Membership {
     // A peer is *trusted* if an operator has configured its address. Backdate `knownAt`, so that the peer does not
     // count as a newcomer.
     if (link.isTrusted) member.knownAt = LONG_AGO;
+    this.divergedPeers.noteAdmitted(node);
     const older = this.#links.to(member);
     if (older !== undefined) {
       if (keepsOlder(older, link, this.own.node, node)) {
@@ -325,6 +334,12 @@ export class Membership {
     link.member = member;
     this.members.noteMessage(member, now);
     return member;
+  }
+
+  /** Notes that the peer of a link is a running process, or shows one. This node may have taken it for ended. */
+  noteRunning(process: ProcessId, link: Link, now: number): void {
+    if (this.table.get(process.node) === undefined && !this.evictions.remembers(process))
+      this.#forgetting.revokeIfStillRunning(process, link, now);
   }
 
   /** Detaches a link that has ended from its member. */
@@ -378,8 +393,7 @@ export class Membership {
       case 'STALE_INCARNATION':
         // The peer knows a later incarnation of this node. The refusal stands unless this process can take an even
         // later incarnation.
-        if (this.ownIncarnation.receiveRefusal(link, goodbye, now) === 'stands')
-          this.#rejection.noteRefusal(link, code, goodbye, now);
+        if (!this.#overcomesRefusal(link, goodbye, now)) this.#rejection.noteRefusal(link, code, goodbye, now);
         break;
       case 'EVICTED':
         // The peer's claim evicts nothing by itself. If the peer is trusted, fetch the operator's order from it.
@@ -392,14 +406,25 @@ export class Membership {
     }
   }
 
+  #overcomesRefusal(link: Link, goodbye: Goodbye, now: number): boolean {
+    if (this.ownIncarnation.receiveRefusal(link, goodbye, now) === 'resolved') return true;
+    const isNameFree = goodbye.isNameFree === true && this.#rejection.isCredible(link, goodbye, now);
+    return isNameFree && this.ownIncarnation.followEndedProcess(link, goodbye, now);
+  }
+
   /** The extra fields of a GOODBYE that refuses the peer as outdated or evicted; undefined for other codes. */
-  refusalDetails({ process }: Link, code: ErrorCode): RefusalDetails | undefined {
+  refusalDetails(link: Link, code: ErrorCode): RefusalDetails | undefined {
+    const { process } = link;
     if (process === undefined || (code !== 'STALE_INCARNATION' && code !== 'EVICTED')) return undefined;
     // `process` is the identity that the peer has claimed in its handshake.
     const signature = this.#rejection.sign(process);
     if (code === 'EVICTED') return { newestIncarnation: 0, signature };
     // An outdated process learns the known incarnations of its node, so that it can take a later one.
-    return { ...this.nameOwnership.knownIncarnations(process.node), signature };
+    return {
+      ...this.nameOwnership.knownIncarnations(process.node),
+      isNameFree: this.nameOwnership.isNameFreeFor(link),
+      signature,
+    };
   }
 
   /** Detects silent members, and sends changed rows. */
@@ -420,6 +445,7 @@ export class Membership {
       if (this.gossip.mayWait(link, now, gossipMs)) continue;
       this.gossip.send(link, now, heartbeatMs + 2 * gossipMs);
       this.absences.sendOnce(link, now);
+      this.rivals.send(link);
     }
     if (!hasLeftOrWasEvicted(this.own)) this.#rejection.tick(now);
   }
@@ -479,6 +505,7 @@ export class Membership {
       this.table.put(isEvicted ? withMark(row, 'evicted') : row, now);
       return;
     }
+    if (row.state !== 'suspect' && !hasLeftOrWasEvicted(received)) this.noteRunning(row, from, now);
     // The row belongs to an unknown process. Ignore it if the process is so old that it counts as ended and forgotten.
     // If that process was evicted and the peer has missed the order, send the order again.
     if (this.#forgetting.excludes(row, forgottenByPeer)) return this.evictions.relayIfMissed(from, received);

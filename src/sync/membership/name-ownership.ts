@@ -5,7 +5,7 @@
  * A new incarnation replaces an earlier one only if the earlier one has left, was evicted, or is presumed dead
  * (`Members.isPresumedDead`). While the earlier one shows signs of life, the new process is refused and accepts no
  * writes. Refusing the new process loses nothing: it has no writes yet, whereas the running one may have writes that no
- * other node has.
+ * other node has. A process that was refused in this way must also leave the owner time for a restart (rivals.ts).
  *
  * An *incarnation* numbers a process by its start time, but a running process can take a later one. So processes are
  * told apart by `key`, the public key that each generates at its start. A *row* is the entry of a node in the gossiped
@@ -33,6 +33,7 @@
  */
 import { type ErrorCode, MerganserError } from '../../base/error.js';
 import { MAX_MEMBERS, MAX_START_AHEAD_MS } from '../../base/limits.js';
+import { RESERVED_NAMES } from '../../base/protocol-version.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
 import type { Goodbye } from '../wire/message.js';
@@ -49,9 +50,10 @@ import {
   type MemberRow,
   type MemberTable,
 } from './member-table.js';
-import type { Member } from './member.js';
+import { isDownFor, type Member } from './member.js';
 import type { Members } from './members.js';
 import type { OwnRow } from './own-row.js';
+import type { Rivals } from './rivals.js';
 
 /**
  * Limits the rows with a start time more than `maxSkewMs` ahead. Such rows could otherwise fill the table: even after
@@ -64,6 +66,8 @@ export interface NameOwnershipOptions {
   readonly maxSkewMs: number;
   /** The silence after which a member without a link counts as down. */
   readonly downAfterMs: number;
+  /** After so long an absence, a member keeps its name against no process. */
+  readonly maxReservedMs: number;
   /** Wall clock, milliseconds since 1970. */
   readonly wall: () => number;
 }
@@ -75,6 +79,7 @@ interface Parts {
   readonly gossip: Gossip;
   readonly ownRow: OwnRow;
   readonly evictions: Evictions;
+  readonly rivals: Rivals;
 }
 
 /** A peer's request for the name that the process with `key` has. */
@@ -88,6 +93,8 @@ export class NameOwnership {
   readonly #links: Links;
   readonly #parts: Parts;
   readonly #requests = new WeakMap<Link, NameRequest>();
+  /** The links whose peer was refused only for its number. */
+  readonly #successors = new WeakSet<Link>();
 
   constructor(options: NameOwnershipOptions, links: Links, parts: Parts) {
     this.#options = options;
@@ -103,6 +110,7 @@ export class NameOwnership {
   decideConnection(link: Link, hello: Hello, now: number): 'admit' | 'wait' {
     const { node, incarnation } = hello;
     const known = this.#parts.table.get(node);
+    if (known !== undefined) this.#judgeIfOutnumbered(known, link, hello, now);
     this.refuseForgotten(hello, known);
     if (this.#exceedsFutureRows(hello, known)) this.#refuseFuture(hello);
     // The first process with this name.
@@ -117,7 +125,7 @@ export class NameOwnership {
     // A newer process, and the name is free.
     if (hasLeftOrWasEvicted(known)) return 'admit';
     // A newer process, while the known one is still a member: a restart after a crash, or two nodes with one name.
-    return this.#decideTakeover(known, link, now);
+    return this.#decideTakeover(known, link, hello, now);
   }
 
   /**
@@ -191,6 +199,11 @@ export class NameOwnership {
     };
   }
 
+  /** Whether the peer that `decideConnection` has refused as outdated may succeed the known process. */
+  isNameFreeFor(link: Link): boolean {
+    return this.#successors.has(link);
+  }
+
   /** How long a suspected process has to show that it still runs. */
   get #refutationMs(): number {
     return this.#options.downAfterMs / 2;
@@ -225,16 +238,41 @@ export class NameOwnership {
   }
 
   /**
+   * Judges a process whose incarnation is too low for it to be admitted. Either the known process has replaced it, or
+   * it is the successor, and has started with a clock that was set back. Its age tells which.
+   */
+  #judgeIfOutnumbered(known: MemberRow, link: Link, hello: Hello, now: number): void {
+    const { members, rivals } = this.#parts;
+    const { node, incarnation, origin } = hello;
+    const isOutnumbered = incarnation <= Math.max(known.incarnation, refusedUpTo(this.#ownRow, known));
+    if (!isOutnumbered || hello.key === known.key || origin === undefined || link.protocol < RESERVED_NAMES) return;
+    const owner = members.get(node);
+    const appearedAt = now - origin.ageMs;
+    if (owner !== undefined && owner.echoedAt > appearedAt) rivals.noteRefused(hello, now);
+    if (owner === undefined || this.#mayFollow(owner, hello, appearedAt, now)) this.#successors.add(link);
+  }
+
+  #mayFollow(owner: Member, hello: Hello, appearedAt: number, now: number): boolean {
+    // A node that has restarted itself cannot tell which process came first, so a long absence counts too.
+    if (isDownFor(owner, this.#options.maxReservedMs, now)) return true;
+    return owner.down && owner.metAt < appearedAt && this.#parts.rivals.reservedForMs(owner, hello, now) === 0;
+  }
+
+  /**
    * Decides whether the peer of `link` may take over the name of the known process. Returns 'wait', and requests a sign
    * of life, while it is uncertain whether the known process has ended. Errors: DUPLICATE_NODE if the known process
-   * runs.
+   * runs, or keeps its name against this peer.
    */
-  #decideTakeover(known: MemberRow, link: Link, now: number): 'admit' | 'wait' {
-    const { members } = this.#parts;
+  #decideTakeover(known: MemberRow, link: Link, hello: Hello, now: number): 'admit' | 'wait' {
+    const { members, rivals } = this.#parts;
     const member = members.get(known.node);
     // With an equal key, the peer is the known process itself, which has taken a later incarnation.
     if (member === undefined || link.process?.key === known.key) return 'admit';
-    if (members.isPresumedDead(member, now, this.#refutationMs)) return 'admit';
+    if (members.isPresumedDead(member, now, this.#refutationMs)) {
+      const reservedMs = rivals.reservedForMs(member, hello, now);
+      if (reservedMs > 0) throw reservedName(known.node, reservedMs);
+      return 'admit';
+    }
     members.probe(member, now);
     // If another process has taken the name during the wait, begin again: it may have died since its handshake.
     const earlier = this.#requests.get(link);
@@ -242,6 +280,7 @@ export class NameOwnership {
     this.#requests.set(link, request);
     // A known process that is stopping or leaving will free its name soon, so the peer waits instead of being refused.
     if (isEnding(known) || !this.#hasShownLife(member, request, now)) return 'wait';
+    rivals.noteRefused(hello, now);
     const { node, region, addresses } = known;
     const where = addresses.length === 0 ? '' : ` at ${addresses.join(', ')}`;
     throw new MerganserError(
@@ -259,6 +298,12 @@ export class NameOwnership {
     const hasRefuted = linkId === undefined && aliveAt > Math.max(at, contactAt);
     return echoedAt > at || (hasRefuted && now - at >= this.#options.downAfterMs);
   }
+}
+
+function reservedName(node: string, ms: number): MerganserError {
+  const cause = `another process ran as ${node} when this one first started, and has ${Math.ceil(ms / 1000)} s left to return`;
+  const remedy = `start this one with a --node of its own. If it is the replacement, start it again later, or evict ${node} first`;
+  return new MerganserError('DUPLICATE_NODE', `${cause}: ${remedy}`);
 }
 
 /** @param reason completes the sentence "incarnation 7 of us …" */

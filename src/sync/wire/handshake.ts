@@ -27,6 +27,7 @@ const MIN_NAMED_DOT_BYTES = 4;
 const TABLE_HASH = 1;
 const HAS_ZSTD = 2;
 const HAS_CLUSTER_IDS = 3;
+const HAS_ORIGIN = 4;
 
 export const MAX_CLUSTER_IDS = 256;
 
@@ -34,6 +35,14 @@ export const MAX_CLUSTER_IDS = 256;
 export interface ClusterIds {
   readonly ids: readonly string[];
   readonly isEstablished: boolean;
+}
+
+/** What tells two processes of one name apart, whatever their clocks say. Since version 9. */
+export interface Origin {
+  /** A hash of where the process runs. It stays the same when a supervisor starts the process again. */
+  readonly home: string;
+  /** The time since the process has sent its first HELLO. */
+  readonly ageMs: number;
 }
 
 export interface Hello {
@@ -60,6 +69,7 @@ export interface Hello {
   /** Whether the sender can decompress Zstandard, which depends on its Node.js. */
   readonly hasZstd?: boolean;
   readonly clusterIds?: ClusterIds;
+  readonly origin?: Origin;
 }
 
 /** An entry of a version vector: the name of an actor (node and incarnation), and its last dot `n`. */
@@ -101,6 +111,11 @@ export function writeHello(hello: Hello): Uint8Array {
     w.byte(HAS_CLUSTER_IDS);
     writeClusterIds(w, hello.clusterIds);
   }
+  if (hello.origin !== undefined) {
+    w.byte(HAS_ORIGIN);
+    w.string(hello.origin.home);
+    w.uint(hello.origin.ageMs);
+  }
   return w.finish();
 }
 
@@ -133,6 +148,7 @@ export function readHello(r: Reader): Hello {
     ...(skipTag(r, TABLE_HASH) && { tableHash: r.uint() }),
     ...(skipTag(r, HAS_ZSTD) && { hasZstd: true }),
     ...(skipTag(r, HAS_CLUSTER_IDS) && { clusterIds: readClusterIds(r) }),
+    ...(skipTag(r, HAS_ORIGIN) && { origin: { home: readName(r), ageMs: r.uint() } }),
   };
 }
 

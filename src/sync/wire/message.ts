@@ -60,6 +60,8 @@ export const URGENCY = 22;
 export const CLUSTER_ID = 23;
 /** For how long members have been down (membership/absences.ts). Since version 8. */
 export const ABSENCES = 24;
+/** Processes that have asked for the name of a running node (membership/rivals.ts). Since version 9. */
+export const RIVALS = 25;
 
 /** The partition number in every frame. It is always 0, because each partition has a channel of its own. */
 export const PARTITION = 0;
@@ -228,6 +230,11 @@ export interface Goodbye {
   readonly excludedUpTo?: number;
   /** Authenticates a refusal during the handshake, when the sender has not sent PROOF (membership/rejection.ts). */
   readonly signature?: string | undefined;
+  /**
+   * With STALE_INCARNATION and a signature: the newest incarnation has ended, so the refused process may follow it even
+   * if it has served clients. Since version 9.
+   */
+  readonly isNameFree?: boolean;
 }
 
 export function writeGoodbye(goodbye: Goodbye): Uint8Array {
@@ -238,6 +245,7 @@ export function writeGoodbye(goodbye: Goodbye): Uint8Array {
   w.uint(goodbye.newestIncarnation);
   w.uint(goodbye.excludedUpTo ?? 0);
   if (goodbye.signature !== undefined) w.string(goodbye.signature);
+  if (goodbye.signature !== undefined && goodbye.isNameFree === true) w.byte(1);
   return w.finish();
 }
 
@@ -245,5 +253,6 @@ export function readGoodbye(r: Reader): Goodbye {
   const [code, message] = [r.string(MAX_CODE_BYTES), r.string(MAX_MESSAGE_BYTES)];
   const [newestIncarnation, excludedUpTo] = [r.uint(), r.uint()];
   const signature = r.left > 0 ? r.string(MAX_NAME_BYTES) : undefined;
-  return { code: printable(code), message: printable(message), newestIncarnation, excludedUpTo, signature };
+  const goodbye = { code: printable(code), message: printable(message), newestIncarnation, excludedUpTo, signature };
+  return r.left > 0 && r.byte() === 1 ? { ...goodbye, isNameFree: true } : goodbye;
 }

@@ -159,6 +159,10 @@ export class Process {
       region: plan.regions[index] as string,
       wall,
       joining,
+      // A process often runs elsewhere than the one before it, and is then the rival of a twin.
+      home: `home ${this.id % 2}`,
+      reservedMs: 2 * plan.times.downAfterMs,
+      maxReservedMs: 8 * plan.times.downAfterMs,
       isFirst: () => this.isFirst(),
       ...plan.times,
       // One codec stands for both algorithms. A node that has not offered Zstandard refuses its kind of message.

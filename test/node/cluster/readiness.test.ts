@@ -83,6 +83,7 @@ function joining(
     joinMs: JOIN_MS,
     returnMs: RETURN_MS,
     seeds: () => around.seeds,
+    isDivergedSeed: () => false,
     peers: () => around.peers,
     members: () => around.members,
     refusal: () => around.refusal,

@@ -194,6 +194,26 @@ describe('a cluster', () => {
     expect(a.store.counter('calls').value()).toBe(4);
   });
 
+  it.each([1, 3])(
+    'takes a member back that wrote alone after a restart with its clock set back to %i',
+    (incarnation) => {
+      const cluster = new Cluster();
+      const { lab, a } = cluster;
+      const first = cluster.join('back', 2);
+      cluster.churn();
+      expect(a.replicator.membership.own.forgotten).toBeGreaterThan(incarnation);
+      lab.kill(first);
+      const again = lab.start('back', { keptMembers: KEPT, incarnation, home: 'home' });
+      again.store.counter('calls').increment(3);
+      lab.run(100);
+      for (let attempt = 0; attempt < 2; attempt++) {
+        lab.link(again, a);
+        lab.run(200);
+      }
+      expect(a.store.counter('calls').value()).toBe(3);
+    },
+  );
+
   it('takes a member back that restarted and wrote alone while others came and went', () => {
     const cluster = new Cluster();
     const { lab, a, b } = cluster;
@@ -232,6 +252,50 @@ describe('a cluster', () => {
       }
     },
   );
+
+  it.each(['directly', 'through a member that started later'])(
+    'that is incomplete takes new nodes that had forgotten others before they met it %s',
+    (way) => {
+      const cluster = new Cluster(new Lab(), ['a', 'b'], 1, false);
+      const { lab, a, b } = cluster;
+      a.store.increment('calls');
+      const away = new Cluster(lab, ['c', 'd'], 100, false);
+      away.churn();
+      if (way === 'directly') {
+        for (let attempt = 0; attempt < 3; attempt++) {
+          lab.link(away.a, a);
+          lab.run(2000);
+        }
+      } else lab.link(away.a, cluster.join('late', 900));
+      lab.wait(30_000);
+      for (const node of [a, b, away.a, away.b]) {
+        expect(states(node)).toEqual(expect.arrayContaining(['a alive', 'b alive', 'c alive', 'd alive']));
+        expect(node.replicator.membership.table.hash).toBe(a.replicator.membership.table.hash);
+        expect(node.store.counter('calls').value()).toBe(1);
+      }
+    },
+  );
+
+  it.each(['was evicted and runs', 'has left'])('that is incomplete does not take back a process that %s', (end) => {
+    const cluster = new Cluster(new Lab(), ['a', 'b'], 1, false);
+    const { lab, a } = cluster;
+    const old = cluster.join('old');
+    const stale = old.replicator.membership.own;
+    if (end === 'has left') cluster.leave(old);
+    else {
+      lab.cut(old, a);
+      cluster.evict('old');
+    }
+    cluster.churn();
+    const stray = lab.start('stray', { keptMembers: KEPT, incarnation: 900, isFirst: () => false });
+    stray.replicator.membership.table.put(stale, lab.now);
+    lab.link(stray, a);
+    for (let attempt = 0; attempt < 10; attempt++) {
+      if (end !== 'has left') lab.link(old, a);
+      lab.wait(2000);
+    }
+    expect(states(a).join()).not.toContain('old');
+  });
 
   // Found by the simulator: one member refused the old node for ever, while the other one replicated with it.
   it('takes an old node that a new one introduces while the members are about to forget', () => {
