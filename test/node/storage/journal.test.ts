@@ -7,6 +7,7 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { extent } from '../../../property-tests/runs.js';
 import { MerganserError } from '../../../src/base/error.js';
 import { finish, type Steps } from '../../../src/base/steps.js';
+import { Background, background } from '../../../src/node/runtime/background.js';
 import { Folder } from '../../../src/node/storage/disk.js';
 import { BulkSend } from '../../../src/sync/bulk/bulk-send.js';
 import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';
@@ -283,6 +284,7 @@ describe('a checkpoint', () => {
     const machine = await Machine.start(new FailingDisk(Random.seeded(1)), { now: () => now, checkpointBytes: 0 });
     await machine.settle();
     fill(machine, 20_000);
+    const tasks = vi.spyOn(background, 'add').mockReturnValue();
     await machine.journal.save();
     const encodeChunk = Reflect.get(BulkSend.prototype, 'encodeChunk');
     // Each cell takes two microseconds.
@@ -292,7 +294,10 @@ describe('a checkpoint', () => {
     });
     const origin = performance.now();
     const clock = vi.spyOn(performance, 'now').mockImplementation(() => origin + now);
-    onTestFinished(() => [chunks, clock].forEach((spy) => spy.mockRestore()));
+    onTestFinished(() => [tasks, chunks, clock].forEach((spy) => spy.mockRestore()));
+    // The scheduler of the process remembers real turns, also of other tests, and lengthens its slices after long ones.
+    const idle = new Background();
+    tasks.mockImplementation((task) => idle.add(task));
     const runsMs: number[] = [];
     while (machine.journal.status.checkpoint !== undefined) {
       const began = ++now;
