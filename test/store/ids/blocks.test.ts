@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import { Writer } from '../../../src/base/bytes.js';
 import {
-  contentAt,
+  contentsIn,
   receiptsIn,
   withReferences,
   writeReceipt,
@@ -64,7 +64,7 @@ it('a block stores a text once, and the first 256 can be referred to', () => {
   for (const content of contents) writeReceipt(w, '#', 0, 1, withReferences(content, texts));
   const block = w.finish();
   const receipts = receiptsIn(block);
-  expect(receipts.map(({ start }) => contentAt(block, start))).toEqual(contents);
+  expect(contentsIn(block)).toEqual(contents);
   expect(Buffer.from(block.subarray(0, receipts[0].end)).toString('hex')).toBe(
     '01230001127502750175027d01770563616c6c73740100',
   );

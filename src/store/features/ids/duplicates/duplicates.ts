@@ -80,15 +80,26 @@ export class Duplicates {
     this.#suspects = new Set();
   }
 
+  /** Unpacks and judges the contested receipts of a deferred block. Returns whether there were any. */
+  unpack(block: IdRecord): boolean {
+    const isContested = this.#records.unpackBlock(block, this.#noteRecord);
+    this.update();
+    return isContested;
+  }
+
+  repack(receipt: IdRecord): void {
+    this.#records.repack(receipt, this.#noteRecord);
+  }
+
   /** Whether `update` has yet to judge some records. */
   get isUndecided(): boolean {
     return this.#changedSessions.size + this.#suspects.size > 0;
   }
 
-  /** Whether any node has still to take back a write. */
+  /** Whether any node may still have to take back a write. */
   get areAnyDue(): boolean {
     for (const { kind, due } of this.#records.queues.values()) if (kind !== 'debt' && due.size > 0) return true;
-    return false;
+    return this.#records.deferred.size > 0;
   }
 
   isDue(record: IdRecord): boolean {
@@ -108,12 +119,15 @@ export class Duplicates {
   /** Whether the record is evidence that a correction needs. */
   isNeeded(record: IdRecord): boolean {
     const { subject, queue } = record;
-    if (queue.due.has(record)) return true;
+    const { deferred } = this.#records;
+    if (queue.due.has(record) || deferred.has(record)) return true;
     if (record.block !== undefined) return [...record.block.unpacked].some((receipt) => this.isNeeded(receipt));
     if (queue.kind === 'undone') return this.#records.hasBlockOf(record);
     if (KINDS[queue.kind].reader === 'repairs') return this.#stale.isNeeded(record);
     if (queue.kind === 'originals') return this.#sessions.has(subject);
     if (KINDS[queue.kind].end === 'settled') return this.areAnyDue;
+    // The rival of a receipt that is stored singly may be in a deferred block.
+    if (queue.kind === 'receipt' && record.packedIn === undefined && deferred.size > 0) return true;
     return queue.kind !== 'page' && this.#records.rivalsOf(record).length > 1;
   }
 

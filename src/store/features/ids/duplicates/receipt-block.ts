@@ -68,11 +68,11 @@ export function receiptsIn(block: Uint8Array, from = 0): PackedReceipt[] {
   return receipts;
 }
 
-/** The content of each receipt that begins at or before a position. */
-export function contentsIn(block: Uint8Array, lastStart: number = block.length): unknown[][] {
+/** The content of each receipt. */
+export function contentsIn(block: Uint8Array): unknown[][] {
   const contents: unknown[][] = [];
   const texts: string[] = [];
-  for (const r = new Reader(block); !r.done && r.position <= lastStart;) {
+  for (const r = new Reader(block); !r.done;) {
     r.skipBytes(r.left);
     r.int();
     r.uint();
@@ -81,8 +81,21 @@ export function contentsIn(block: Uint8Array, lastStart: number = block.length):
   return contents;
 }
 
-export function contentAt(block: Uint8Array, start: number): unknown[] {
-  const found = contentsIn(block, start).at(-1);
-  assert(found !== undefined, 'a receipt is read only while its block exists');
-  return found;
+/** A block whose contents are decoded when the first is needed. */
+export class ReadBlock {
+  readonly receipts: readonly PackedReceipt[];
+  readonly #bytes: Uint8Array;
+  #contents: unknown[][] | undefined;
+
+  /** @param bytes are copied, because reading another block can move them */
+  constructor(bytes: Uint8Array) {
+    this.#bytes = new Uint8Array(bytes);
+    this.receipts = receiptsIn(bytes);
+  }
+
+  contentOf(receipt: PackedReceipt): unknown[] {
+    const found = (this.#contents ??= contentsIn(this.#bytes))[this.receipts.indexOf(receipt)];
+    assert(found !== undefined, 'a receipt is read from its own block');
+    return found;
+  }
 }

@@ -39,6 +39,8 @@ export interface IdLimits {
   budgetBytes: () => number;
   /** Whether the node is about to refuse writes. */
   isNearlyFull: () => boolean;
+  /** Beyond this number of unpacked receipts, further duplicates wait for their turn (backlog.ts). */
+  maxUnpacked: number;
 }
 
 export class RecordCleanup {
