@@ -62,10 +62,14 @@ export class BoundedHandle extends Handle {
       // A part of a transaction is not retried by itself, because the whole transaction is.
       return calls.joinOr(operation, checked, () =>
         calls.delayClose(
-          heldWritesOf(sink).repeatable(target.key, usesOf(target, operation), checked, (attempt) =>
-            retryWhileRightsLack(calls, checked, [target], (repeats) =>
-              attempt(() => sink.write(target, { ...operation }, { ...checked, repeats })),
-            ),
+          heldWritesOf(sink).repeatable(
+            [{ target, operation }],
+            usesOf(target, operation, checked),
+            checked,
+            (attempt) =>
+              retryWhileRightsLack(calls, checked, [target], (repeats) =>
+                attempt(() => sink.write(target, { ...operation }, { ...checked, repeats })),
+              ),
           ),
         ),
       );

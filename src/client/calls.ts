@@ -141,7 +141,7 @@ export class Calls {
       return sink.write(target, operation, options);
     const send = (): Promise<T> => sink.write(target, operation, options);
     if (operation.code === Op.store.take) return order.take(target, options, send);
-    return order.write(usesOf(target, operation), options, send);
+    return order.write(usesOf(target, operation, options), options, send);
   }
 
   read<T>(code: number, options: CallOptions | undefined, ...operands: unknown[]): Promise<T> {

@@ -9,24 +9,30 @@
  * of a map or set, and they are not both additions. So deposits and further debits never wait for a debit. A held write
  * holds later writes in the same way, and the reads that must see it. Appends have an order, so an append also waits
  * until the held appends to its key are sent. A debit waits likewise for held deposits, without which it could be refused.
+ * An addition with a `ttl` or `expireAt` also writes the expiry, so it commutes only with additions that give the same.
  *
  * Invariant: a write is not repeated after a write that was held behind it has been sent.
  * Cost: a look-up for each key of a write, while a change of a bounded counter is unanswered.
  */
 import { MerganserError } from '../base/error.js';
+import type { ExpiryOptions } from '../base/expiry-time.js';
 import { effectOf, Op, typeOf } from '../protocol/methods.js';
 import { operationOf } from '../protocol/operation-codec.js';
 import type { Operation } from '../protocol/operands.js';
 import { type CallOptions, limitCall, type SendOptions } from './call-options.js';
 import { pause } from './pause.js';
+import { type Debit, RightsRequests } from './rights-requests.js';
 import type { Session } from './session.js';
 import { STORE_TARGET, type Target } from './target.js';
 
-type Sink = Pick<Session, 'read' | 'durable' | 'longWrites'> &
+type Sink = Pick<Session, 'read' | 'write' | 'durable' | 'longWrites'> &
   Partial<Pick<Session, 'user' | 'limits' | 'queuedCount' | 'isConnected'>> & { heldWrites?: HeldWrites };
 
-/** A key or an element that a write concerns, and whether it commutes there with other additions. */
-export type Use = readonly [place: string, isAddition: boolean, role?: Role | undefined];
+/**
+ * A key, an element or an expiry that a write concerns, and whether it commutes there with other additions. An addition
+ * with `expiry` commutes only with those that have the same.
+ */
+export type Use = readonly [place: string, isAddition: boolean, role?: Role | undefined, expiry?: string | undefined];
 
 /** The additions whose order of sending matters. */
 type Role = 'append' | 'deposit' | 'debit';
@@ -67,17 +73,20 @@ function additions(): Set<number> {
 }
 
 /** To its key as a whole, a write to one element is an addition. */
-export function usesOf({ key }: Target, { code, name, value }: Operation): Use[] {
+export function usesOf(
+  { key }: Target,
+  { code, name, value }: Operation,
+  { ttl, expireAt }: ExpiryOptions = {},
+): Use[] {
+  const expiry = ttl === undefined && expireAt === undefined ? undefined : `${ttl} ${expireAt}`;
+  const ofExpiry: Use = [`\0${key}`, true, undefined, expiry];
   const type = typeOf(code);
   const hasElements = type === 'map' || type === 'set' || type === 'sorted';
   if (!hasElements || effectOf(code) === 'delete' || code === Op.map.assign)
-    return [[key, ADDITIONS.has(code), roleOf(code)]];
+    return ADDITIONS.has(code) ? [[key, true, roleOf(code)], ofExpiry] : [[key, false]];
   // The operand `element` travels in `value`.
   const element = name === '' && typeof value === 'string' ? value : name;
-  return [
-    [key, true],
-    [`${key}\0${element}`, ADDITIONS.has(code)],
-  ];
+  return [[key, true], [`${key}\0${element}`, ADDITIONS.has(code)], ofExpiry];
 }
 
 /** Whether the node can refuse this write for a lack of rights. */
@@ -107,6 +116,8 @@ class Turn {
 interface Place {
   last: Turn | undefined;
   readonly additions: Set<Turn>;
+  /** The expiry that all the additions give, if they agree. */
+  expiry: string | undefined;
 }
 
 export function heldWritesOf(sink: Sink): HeldWrites {
@@ -117,6 +128,7 @@ export class HeldWrites {
   readonly #sink: Sink;
   readonly #places = new Map<string, Place>();
   readonly #held = new Set<Turn>();
+  readonly #requests: RightsRequests;
   /** The number of held calls, including reads. */
   #waiting = 0;
   /** How many held calls have been let go. It grows as long as they make progress. */
@@ -124,6 +136,7 @@ export class HeldWrites {
 
   constructor(sink: Sink) {
     this.#sink = sink;
+    this.#requests = new RightsRequests(sink);
   }
 
   /** Whether any call may have to wait. */
@@ -159,24 +172,35 @@ export class HeldWrites {
 
   /**
    * Runs a write that may take several attempts. Errors: as `write`.
-   * @param key one of its keys, which selects the partition
+   * @param debits its changes that may lack rights; at least one
    */
   async repeatable<R>(
-    key: string,
+    debits: readonly Debit[],
     uses: readonly Use[],
     options: SendOptions,
     run: (attempt: Attempt) => Promise<R>,
   ): Promise<R> {
     const turn = this.#enter(uses, this.#blockersOf(uses));
     const isDurable = Boolean(options.durable ?? this.#sink.durable);
+    const [requests, { key }] = [this.#requests, (debits[0] as Debit).target];
+    const noteRefusal = (error: unknown): void => {
+      if (error instanceof MerganserError && error.code === 'INSUFFICIENT_RIGHTS') requests.noteRefused(debits);
+    };
+    if (turn.blockers > 0) requests.noteHeld(debits);
     try {
       return await run((send) => {
         // The first node has executed it and then failed, and the next one has refused it.
         if (turn.isOver) throw new MerganserError('DISCONNECTED', 'the node was lost; the write may be done', true);
-        const watched = isDurable ? () => this.#endOnceExecuted(turn, key, send()) : send;
+        const watched = (): ReturnType<typeof send> => {
+          requests.noteSent(debits);
+          const answer = send();
+          answer.catch(noteRefusal);
+          return isDurable ? this.#endOnceExecuted(turn, key, answer) : answer;
+        };
         return turn.blockers === 0 ? watched() : this.#sendInTurn(turn, options, watched, false);
       });
     } finally {
+      requests.forget(debits);
       this.#end(turn);
     }
   }
@@ -211,8 +235,10 @@ export class HeldWrites {
       if (place?.last !== undefined) blockers.add(place.last);
       if (!isAddition) for (const addition of place?.additions ?? []) blockers.add(addition);
     };
-    for (const [name, isAddition, role] of uses) {
-      addThoseOf(name, isAddition);
+    for (const [name, isAddition, role, expiry] of uses) {
+      // An addition that leaves the expiry alone waits for no other addition.
+      if (name.startsWith('\0') && expiry === undefined) continue;
+      addThoseOf(name, isAddition && expiry === this.#places.get(name)?.expiry);
       if (role === 'append' || role === 'debit') addThoseOf(endOf(name), false);
     }
     return blockers;
@@ -227,6 +253,13 @@ export class HeldWrites {
   }
 
   #addTurn(uses: readonly Use[], blockers: ReadonlySet<Turn>): Turn {
+    // A turn that ends with the earlier additions stands for them, so that writes with the new expiry need not wait for each.
+    for (const [name, , , expiry] of uses) {
+      if (expiry === undefined || !this.#places.has(name) || this.#places.get(name)?.expiry === expiry) continue;
+      const earlier = this.#blockersOf([[name, false, undefined, expiry]]);
+      this.#addTurn([[name, false]], earlier).isOver = true;
+      (this.#places.get(name) as Place).expiry = expiry;
+    }
     const turn = new Turn(uses);
     turn.blockers = blockers.size;
     if (blockers.size > 0 && uses.length > 0) this.#held.add(turn);
@@ -234,11 +267,11 @@ export class HeldWrites {
       blocker.followers.push(turn);
       blocker.onFollower?.();
     }
-    for (const [name, isAddition] of uses) {
-      const place = this.#places.get(name);
-      if (isAddition && place !== undefined) place.additions.add(turn);
-      else
-        this.#places.set(name, { last: isAddition ? undefined : turn, additions: new Set(isAddition ? [turn] : []) });
+    for (const [name, isAddition, , expiry] of uses) {
+      const place = isAddition ? this.#places.get(name) : undefined;
+      const additions = place?.additions ?? new Set<Turn>();
+      if (isAddition) additions.add(turn);
+      this.#places.set(name, { last: isAddition ? place?.last : turn, additions, expiry });
     }
     if (blockers.size === 0) return turn;
     // A second turn ends as soon as the write is sent. If later appends waited for its answer, they would never catch up.

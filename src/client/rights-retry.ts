@@ -27,6 +27,16 @@ export interface RefusedWrite<R> {
   readonly change: MerganserError | undefined;
 }
 
+/**
+ * A write may be held (held-writes.ts) before its first attempt. It still gets its whole time to fetch rights. But a
+ * deposit, or a member that is down, has had time to come since the call. If each write waited anew for those, a queue
+ * of refused writes would grow without bound, and delay the covered ones.
+ */
+interface Deadlines {
+  readonly forRights: number;
+  readonly ofCall: number;
+}
+
 /** What the last catch-up of a write has brought. */
 interface Word {
   /** The other regions whose writes the node has; undefined until a catch-up has been answered. */
@@ -37,12 +47,12 @@ interface Word {
  * With `durable: n`, a counter counts as exhausted only with word from `n` other regions, where a deposit may lie.
  * Errors: the last refusal, and those of `send`.
  */
-export async function retryAfter<R>(refusal: unknown, deadline: number, write: RefusedWrite<R>): Promise<R> {
+export async function retryAfter<R>(refusal: unknown, deadlines: Deadlines, write: RefusedWrite<R>): Promise<R> {
   const { sink, options, send, change } = write;
   const { durable = sink.durable } = options;
   const word: Word = {};
   try {
-    return await retryUntil(refusal, deadline, write, word);
+    return await retryUntil(refusal, deadlines, write, word);
   } catch (error) {
     if (!(error instanceof MerganserError) || !error.exhausted || typeof durable !== 'number' || durable === 0)
       throw error;
@@ -69,15 +79,17 @@ async function catchUpWithin(
   return true;
 }
 
-async function retryUntil<R>(refusal: unknown, deadline: number, write: RefusedWrite<R>, word: Word): Promise<R> {
+async function retryUntil<R>(refusal: unknown, deadlines: Deadlines, write: RefusedWrite<R>, word: Word): Promise<R> {
   const { sink, options, targets, send, change } = write;
   const { timeoutMs, failFast = sink.failFast, signal } = options;
   const counters = targets.filter(({ type }) => type === 'bounded');
   let error = refusal;
   let hasCaughtUp: boolean | undefined;
   for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+    if (!(error instanceof MerganserError) || error.code !== 'INSUFFICIENT_RIGHTS') throw error;
+    const deadline = error.exhausted || isFinalRefusal(error) ? deadlines.ofCall : deadlines.forRights;
     const timeout = deadline - performance.now();
-    if (!(error instanceof MerganserError) || error.code !== 'INSUFFICIENT_RIGHTS' || !(timeout > 0)) throw error;
+    if (!(timeout > 0)) throw error;
     const repeats = REFUSED_REPETITIONS.get(error);
     const isFinal = timeoutMs === undefined && isFinalRefusal(error);
     // Another region may just have answered a deposit.

@@ -207,18 +207,24 @@ export class TransactionWrites implements CallSink, OpenTransaction {
   #sendInOrder(calls: Calls, targets: Target[], send: (repeats?: number) => Promise<unknown>): Promise<unknown> {
     const { options } = this;
     const order = heldWritesOf(calls.sink);
-    const debit = this.#writes.find(({ operation }) => needsRights(operation));
-    const uses = (): Use[] => [
-      // A condition holds back no addition.
-      ...this.#conditions.map(([key]): Use => [key, true]),
-      ...this.#writes.flatMap(({ target, operation }) => usesOf(target, operation)),
-    ];
-    if (debit !== undefined)
-      return order.repeatable(debit.target.key, uses(), options, (attempt) =>
+    const debits = this.#writes.filter(({ operation }) => needsRights(operation));
+    if (debits.length > 0)
+      return order.repeatable(debits, this.#uses(), options, (attempt) =>
         retryWhileRightsLack(calls, options, targets, (repeats) => attempt(() => send(repeats))),
       );
     const run = (): Promise<unknown> => retryWhileRightsLack(calls, options, targets, send);
-    return order.isBusy ? order.write(uses(), options, run) : run();
+    return order.isBusy ? order.write(this.#uses(), options, run) : run();
+  }
+
+  #uses(): Use[] {
+    // Only the last expiry of each key takes effect.
+    const expiring = this.#writes.filter(({ operation }) => operation.expiry !== undefined);
+    const expiries = new Map(expiring.map(({ target, operation }) => [target.key, operation.expiry]));
+    return [
+      // A condition holds back no addition.
+      ...this.#conditions.map(([key]): Use => [key, true]),
+      ...this.#writes.flatMap(({ target, operation }) => usesOf(target, operation, expiries.get(target.key))),
+    ];
   }
 }
 

@@ -24,11 +24,12 @@ export async function retryWhileRightsLack<R>(
   if (typeof timeoutMs !== 'number' || !(timeoutMs >= 0 && timeoutMs < 2 ** 31))
     throw wrongArgument('timeoutMs must be a number of milliseconds', timeoutMs);
   const change = sink.user?.lastChange;
-  const deadline = performance.now() + timeoutMs;
+  const calledAt = performance.now();
   try {
     return await send();
   } catch (error) {
     if ((error as MerganserError | undefined)?.code !== 'INSUFFICIENT_RIGHTS') throw error;
-    return await retryAfter(error, deadline, { sink, options, targets, send, change });
+    const deadlines = { forRights: performance.now() + timeoutMs, ofCall: calledAt + timeoutMs };
+    return await retryAfter(error, deadlines, { sink, options, targets, send, change });
   }
 }

@@ -53,8 +53,8 @@ const RECEIPT_WANTED = 20;
 const UNREACHABLE = 21;
 const TOKEN_EXPIRES = 24;
 
-/** The level of extensions in FEATURES. Level 1 is that of release 0.4, 2 of 0.5, 3 of 0.6, and 4 of 0.8. */
-export const FEATURE_LEVEL = 4;
+/** The level of extensions in FEATURES. Level 1 is that of release 0.4, 2 of 0.5, 3 of 0.6, 4 of 0.8, and 5 of 0.10. */
+export const FEATURE_LEVEL = 5;
 
 /**
  * A special write number in WRITE_FAILED. It addresses all writes that wait for `durable: 'disk'` at a node without a

@@ -49,6 +49,7 @@ export function checkWrite(code: number, count: number): void {
   if (count > MAX_TRANSACTION_WRITES) refuse(`a transaction has at most ${MAX_TRANSACTION_WRITES} writes`);
   if (!isWrite(code) || code === Op.store.transaction) refuse('a transaction contains writes only');
   if (code === Op.store.take || code === Op.counter.take) refuse('take cannot be part of a transaction');
+  if (code === Op.store.requestRights) refuse('a request for rights cannot be part of a transaction');
   if (isLeaseWrite(code)) refuse('a lease cannot be part of a transaction');
   if (isShare(code) || typeOf(code) === 'doc') refuse(`a ${typeOf(code) ?? 'share'} cannot be part of a transaction`);
 }

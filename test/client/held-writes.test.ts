@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { Database } from '../../src/client/index.js';
 import { Driver } from '../../src/node/cluster/driver.js';
+import { Bounded } from '../../src/store/data-types/handles/bounded.js';
 import { aClient, aCluster, aNode, holdMessages, urlOf, withoutFailureDetection } from '../node/nodes.js';
 import { aRegion } from '../node/partitions/region.js';
 
@@ -205,4 +206,114 @@ it('a debit by itself is not overtaken by the deletion of its counter', async ()
   await balanceOf(other).increment(30);
   await answers;
   expect(await balanceOf(db).value()).toBe(0);
+});
+
+describe('a write with an expiry', () => {
+  const ring = (db, expiry, options = PATIENT) =>
+    db.transaction((tx) => {
+      balanceOf(tx).decrement(10);
+      tx.map('{a}call').set('rang', 1, expiry);
+      tx.map('{a}call').increment('rings', 1);
+    }, options);
+  const HOUR = 3_600_000;
+  const writers = {
+    'a field': (db, expiry) => db.map('{a}call').set('agent', 'ann', expiry),
+    'an increment': (db, expiry) => db.map('{a}call').increment('rings', 1, expiry),
+    'a transaction': (db, expiry) => db.transaction((tx) => tx.map('{a}call').set('agent', 'ann', expiry)),
+  };
+
+  it.each(['a node', 'partitions'])('does not overtake a debit with another one, at %s', async (kind) => {
+    const db = await aClient(urlOf(kind === 'a node' ? await aNode() : (await aRegion(['a']))[0]));
+    for (const write of Object.values(writers))
+      for (const expiry of [{ ttl: '2h' }, { expireAt: Date.now() + 2 * HOUR }]) {
+        const answers = Promise.all([ring(db, { ttl: '1h' }), write(db, expiry)]);
+        await db.counter('{a}after the refusal').value();
+        await Promise.all([balanceOf(db).increment(10), answers]);
+        expect(await db.ttl('{a}call')).toBeGreaterThan(1.5 * HOUR);
+      }
+  });
+
+  it('does not overtake a debit without one, which would create the key again', async () => {
+    const db = await aClient(urlOf(await aNode()));
+    const answers = Promise.all([ring(db), writers['a field'](db, { expireAt: Date.now() - 1000 })]);
+    await db.counter('after the refusal').value();
+    await Promise.all([balanceOf(db).increment(10), answers]);
+    expect(await db.map('{a}call').get('rang')).toBeUndefined();
+  });
+
+  it('commutes with the same expiry, and holds back no addition without one', async () => {
+    const db = await aClient(urlOf(await aNode()));
+    const waiting = [ring(db, { ttl: '1h' })];
+    for (const write of Object.values(writers)) await write(db, { ttl: '1h' });
+    for (const ttl of ['2h', '2h', '1h', '3h', '3h']) waiting.push(writers['an increment'](db, { ttl }));
+    await writers['an increment'](db);
+    await Promise.all([balanceOf(db).increment(10), ...waiting]);
+    expect([await db.map('{a}call').get('rings'), Math.round((await db.ttl('{a}call')) / HOUR)]).toEqual([8, 3]);
+  });
+
+  it('of a field follows the debit that writes the field', async () => {
+    const db = await aClient(urlOf(await aNode()));
+    const answers = Promise.all([ring(db), db.map('{a}call').expireAt('rings', Date.now() - 1000)]);
+    await db.counter('after the refusal').value();
+    await Promise.all([balanceOf(db).increment(10), answers]);
+    expect(await db.map('{a}call').get('rings')).toBeUndefined();
+  });
+});
+
+describe('a held debit', () => {
+  const charge = (db, customer, options) =>
+    db.transaction((tx) => {
+      tx.bounded(`{a}balance/${customer}`, { min: 0 }).decrement(80);
+      tx.register('{a}latest').set(customer);
+    }, options);
+
+  /** The rights of the customers are at `us`, and the client is at `eu`. */
+  async function paidElsewhere(customers) {
+    const [us, eu] = await aCluster('us', 'eu');
+    for (const customer of customers) us.store.bounded(`{a}balance/${customer}`, { min: 0 }).increment(100);
+    await us.durable(1);
+    return { eu, db: await aClient(urlOf(eu)) };
+  }
+
+  it('fetches its rights while it waits, however many there are', async () => {
+    const customers = Array.from({ length: 300 }, (_, i) => i);
+    const { eu, db } = await paidElsewhere(customers);
+    const abort = new AbortController();
+    const uncovered = charge(db, 'poor', { ...PATIENT, signal: abort.signal }).catch((reason) => reason);
+    const charges = customers.slice(1).map((customer) => charge(db, customer, PATIENT));
+    await db.counter('after the refusal').value();
+    charges.push(charge(db, 0, PATIENT));
+    const lacking = new Set(customers);
+    await vi.waitFor(() => {
+      for (const one of lacking) if (eu.store.bounded(`{a}balance/${one}`).available() >= 80) lacking.delete(one);
+      expect(lacking.size).toBe(0);
+    });
+    abort.abort('given up');
+    await Promise.all(charges);
+    expect([await uncovered, await db.register('{a}latest').get()]).toEqual(['given up', 0]);
+  });
+
+  it('asks again before the node forgets its request, also with partitions', async () => {
+    const requests = vi.spyOn(Bounded, 'requestRights');
+    const db = await aClient(urlOf((await aRegion(['a']))[0]));
+    const charges = [charge(db, 1, PATIENT), charge(db, 2, PATIENT)];
+    await expect.poll(() => requests.mock.calls.length).toBe(1);
+    await expect.poll(() => requests.mock.calls.length).toBeGreaterThan(1);
+    expect(requests.mock.calls[1]).toMatchObject([{ key: '{a}balance/2' }, -80]);
+    for (const customer of [1, 2]) await db.bounded(`{a}balance/${customer}`, { min: 0 }).increment(80);
+    await Promise.all(charges);
+  });
+
+  it('gets its whole time for rights, but does not wait again for a deposit', async () => {
+    const { db } = await paidElsewhere(['rich']);
+    vi.spyOn(Bounded, 'requestRights').mockReturnValue();
+    const first = charge(db, 'late', PATIENT);
+    // These two were called long ago.
+    const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now() - 2 * PATIENT.timeoutMs);
+    const uncovered = charge(db, 'poor', PATIENT).catch(({ exhausted }) => exhausted);
+    const covered = charge(db, 'rich', PATIENT);
+    clock.mockRestore();
+    await db.bounded('{a}balance/late', { min: 0 }).increment(80);
+    expect(await Promise.all([first, uncovered, covered])).toEqual([undefined, true, undefined]);
+  });
 });

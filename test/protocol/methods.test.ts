@@ -46,6 +46,7 @@ describe('the table of methods', () => {
       Op.store.take,
       Op.store.joinLeased,
       Op.store.leaveLeased,
+      Op.store.requestRights,
       Op.store.find,
       Op.store.findUnique,
       Op.store.count,

@@ -9,12 +9,13 @@ import { finish } from '../../base/steps.js';
 import { MerganserError } from '../../base/error.js';
 import { NO_OPTIONS } from '../../base/known-options.js';
 import type { Engine } from '../../store/engine.js';
+import { Bounded } from '../../store/data-types/handles/bounded.js';
 import type { Register } from '../../store/data-types/handles/register.js';
 import { isWait, addsContent, checkMayExpire, isLeaseWrite, isShare, Op, typeOf } from '../../protocol/methods.js';
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
 import { declareCollection, isCollectionRead, isDocumentWrite, readCollection, writeDocument } from './collections.js';
-import type { Target } from './target.js';
+import { checkType, type Target } from './target.js';
 import { writeLease } from './leases.js';
 import { joinBytes } from '../../base/byte-array.js';
 import { EncodedValue } from '../../base/encoded-value.js';
@@ -63,6 +64,10 @@ export function beginWrite(store: Engine, target: Target, operation: Operation, 
   if (code === Op.store.declareCollection) return declareCollection(store, operation);
   if (expiry !== undefined) checkMayExpire(code);
   if (isLeaseWrite(code)) return writeLease(store, target.name, operation);
+  if (code === Op.store.requestRights) {
+    checkType(target, Op.bounded.decrement);
+    return Bounded.requestRights(target.handle(store) as Bounded, operation.n);
+  }
   const handle = target.handle(store);
   if (code === Op.counter.increment || code === Op.window.add) target.noteAddition(store);
   // `addContent` is a separate function, because its closure would cost an allocation in every call of this one.

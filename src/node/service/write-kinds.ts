@@ -43,6 +43,7 @@ const TABLE: Table = {
     lease: PLAIN,
     joinLeased: overwrites('name'),
     leaveLeased: removes('element'),
+    requestRights: PLAIN,
   },
   counter: {
     increment: { isReversible: true, supersedesSums: true },
