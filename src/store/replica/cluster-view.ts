@@ -40,6 +40,8 @@ export interface ClusterView {
    * no other node. If the write must reach the disk first, the call also requests a flush.
    */
   ensureBackedUp(dot: number): boolean;
+  /** Whether another member has acknowledged a write of any actor. */
+  isAtAnotherNode(actor: number, dot: number): boolean;
   /**
    * Whether this node's write `dot` is causally stable: every node that can write has received it, and all writes that
    * those nodes had at that moment have arrived here.
@@ -177,6 +179,7 @@ export function startOrEvict(cluster: ClusterView, nodes: readonly string[]): st
 /** The view of a node without a cluster. */
 export const NO_CLUSTER: ClusterView = {
   ensureBackedUp: () => true,
+  isAtAnotherNode: () => false,
   hasReachedRegion: () => true,
   isKnownToAll: () => true,
   isKnownToMembers: () => true,

@@ -94,6 +94,10 @@ export class MemberClusterView implements ClusterView {
     return this.#backup.ensure(dot);
   }
 
+  isAtAnotherNode(actor: number, dot: number): boolean {
+    return [...this.#membership.members.others()].some(({ acknowledged }) => acknowledged.get(actor) >= dot);
+  }
+
   /**
    * Whether this node's write `dot` is causally stable: every member has it, and all writes concurrent with it have
    * arrived here. False while any node is not complete.

@@ -1,7 +1,8 @@
 /** A bounded counter with `durableOnly` accepts a use of rights only if its answer waits for another node. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { Driver } from '../../../src/node/cluster/driver.js';
 import { RawClient } from '../frontends/redis/raw-client.js';
-import { aClient, aCluster, aFolder, aNode, urlOf } from '../nodes.js';
+import { aClient, aCluster, aFolder, aNode, holdMessages, urlOf, withoutFailureDetection } from '../nodes.js';
 
 const BALANCE = { min: 0, durableOnly: true };
 const REFUSAL = { code: 'BAD_ARGUMENT', message: expect.stringMatching(/is durableOnly.*give durable: 1/) as string };
@@ -35,6 +36,50 @@ it('every front end refuses a plain debit, also in a region that has not declare
   await eu!.acquire((store) => store.bounded('balance').decrement(), { durable: 1, ...PATIENT });
   expect(us!.store.bounded('balance').value()).toBe(96);
   await expect(balance.decrement()).rejects.toMatchObject(REFUSAL);
+});
+
+it('no front end answers a plain retry as the duplicate of a debit that no other node has', async () => {
+  withoutFailureDetection();
+  const started = vi.spyOn(Driver.prototype, 'start');
+  onTestFinished(() => started.mockRestore());
+  const [us] = await aCluster('us', 'eu');
+  const [db, redis] = [await aClient(urlOf(us)), await RawClient.open(urlOf(us))];
+  const balance = db.bounded('balance', BALANCE);
+  await balance.increment(1000, { durable: 1 });
+  await balance.decrement(1, { durable: 1, ...PATIENT });
+  const debit = (tx) => tx.bounded('balance').decrement();
+  const post = async (durable) => {
+    const headers = { 'content-type': 'application/json', 'idempotency-key': 'http' };
+    const url = `${urlOf(us)}/v1/bounded/balance?durable=${durable}`;
+    return (await fetch(url, { method: 'POST', headers, body: '{"decrement":1}' })).status;
+  };
+  const writes = [
+    (durable) => balance.decrement(1, { id: 'single', durable }),
+    (durable) => db.transaction(debit, { id: 'scoped', scope: 'charge', durable }),
+  ];
+  async function retryInRedis() {
+    for (const command of [['MULTI'], ['MG.ONCE', 'single'], ['MG.BOUNDED.DECR', 'balance']])
+      await redis.call(...command);
+    return redis.call('EXEC');
+  }
+  const release = holdMessages(started.mock.contexts[1]);
+  const firsts = Promise.all([...writes.map((write) => write(1)), post(1)]);
+  await expect.poll(() => balance.value()).toBe(996);
+
+  for (const write of writes) await expect(write(0)).rejects.toMatchObject(REFUSAL);
+  await expect(db.transaction(debit, { id: 'scoped' })).rejects.toMatchObject(REFUSAL);
+  expect(() => us.store.transaction(debit, { id: 'scoped', scope: 'charge' })).toThrow('is durableOnly');
+  expect(await post(0)).toBe(400);
+  expect(String(await retryInRedis())).toContain('is durableOnly');
+  const deposits = [await balance.increment(5, { id: 'pay' }), await balance.increment(5, { id: 'pay' })];
+  expect(deposits).toEqual([{ duplicate: false }, { duplicate: true }]);
+
+  const durableRetry = writes[0](1);
+  release();
+  await firsts;
+  expect(await durableRetry).toEqual({ duplicate: true });
+  for (const write of writes) expect(await write(0)).toEqual({ duplicate: true });
+  expect([await post(0), await retryInRedis(), await balance.value()]).toEqual([204, [0, null], 1001]);
 });
 
 it('a duplicate deposit is undone', async () => {
