@@ -42,6 +42,9 @@ export type Attempt = <R>(send: () => Promise<R>) => Promise<R>;
 
 const ADDITIONS: ReadonlySet<number> = /* @__PURE__ */ additions();
 
+/** Precedes a key in the place of its expiry. No key begins like this. */
+const EXPIRY_OF = '\0';
+
 function roleOf(code: number): Role | undefined {
   const { bounded, list, log, stream } = Op;
   if (code === bounded.decrement) return 'debit';
@@ -79,7 +82,7 @@ export function usesOf(
   { ttl, expireAt }: ExpiryOptions = {},
 ): Use[] {
   const expiry = ttl === undefined && expireAt === undefined ? undefined : `${ttl} ${expireAt}`;
-  const ofExpiry: Use = [`\0${key}`, true, undefined, expiry];
+  const ofExpiry: Use = [EXPIRY_OF + key, true, undefined, expiry];
   const type = typeOf(code);
   const hasElements = type === 'map' || type === 'set' || type === 'sorted';
   if (!hasElements || effectOf(code) === 'delete' || code === Op.map.assign)
@@ -237,7 +240,7 @@ export class HeldWrites {
     };
     for (const [name, isAddition, role, expiry] of uses) {
       // An addition that leaves the expiry alone waits for no other addition.
-      if (name.startsWith('\0') && expiry === undefined) continue;
+      if (name.startsWith(EXPIRY_OF) && expiry === undefined) continue;
       addThoseOf(name, isAddition && expiry === this.#places.get(name)?.expiry);
       if (role === 'append' || role === 'debit') addThoseOf(endOf(name), false);
     }
