@@ -69,26 +69,22 @@ export class RightsRequests {
     // The debits with earlier requests are nearer to their turn.
     for (const [debit, askedAt] of this.#asked) {
       if (this.#unanswered >= limit || now - askedAt < RENEWAL_MS) break;
-      this.#send(debit, now);
+      void this.#send(debit, now);
     }
     for (const debit of this.#unasked) {
       if (this.#unanswered >= limit) break;
-      this.#send(debit, now);
+      void this.#send(debit, now);
     }
   }
 
-  #send(debit: Debit, now: number): void {
+  async #send(debit: Debit, now: number): Promise<void> {
     const { code, n } = debit.operation;
     this.noteSent([debit]);
     this.#asked.set(debit, now);
     this.#unanswered++;
     const request = operationOf(Op.store.requestRights, [code === Op.bounded.decrement ? -n : n]);
-    this.#sink.write(debit.target, request, { durable: 0 }).then(
-      () => {
-        this.#unanswered--;
-        this.#ask();
-      },
-      () => this.#unanswered--,
-    );
+    const [answer] = await Promise.allSettled([this.#sink.write(debit.target, request, { durable: 0 })]);
+    this.#unanswered--;
+    if (answer.status === 'fulfilled') this.#ask();
   }
 }

@@ -211,7 +211,7 @@ it('a debit by itself is not overtaken by the deletion of its counter', async ()
 describe('a write with an expiry', () => {
   const ring = (db, expiry, options = PATIENT) =>
     db.transaction((tx) => {
-      balanceOf(tx).decrement(10);
+      tx.bounded('{a}balance', { min: 0 }).decrement(10);
       tx.map('{a}call').set('rang', 1, expiry);
       tx.map('{a}call').increment('rings', 1);
     }, options);

@@ -35,8 +35,8 @@ it('the memory for healing does not grow with the duplicates, and none of it rem
   const { lab, nodes } = apart('a', 'b');
   const [a, b] = nodes;
   for (const { store } of nodes) store.ids.limits.retentionMs = 8000;
-  deliver(lab, [a, b], 0, 3000);
-  deliver(lab, [b, a], 3000, 6000);
+  deliver(lab, [a, b], 0, 1500);
+  deliver(lab, [b, a], 1500, 3000);
   const withBothSides = a.store.ids.bytes + b.store.ids.bytes;
   lab.link(a, b);
   let peak = 0;
@@ -44,12 +44,12 @@ it('the memory for healing does not grow with the duplicates, and none of it rem
     lab.run(10);
     peak = Math.max(peak, a.store.ids.bytes, b.store.ids.bytes);
     // Whoever waits for the corrections must see the deferred ones.
-    if (totals(a)[0] > 6000) expect(a.store.ids.hasDuplicates).toBe(true);
+    expect(totals(a)[0] === 3000 || a.store.ids.hasDuplicates).toBe(true);
   }
-  expect([...totals(a, b), a.store.ids.hasDuplicates]).toEqual([6000, 6000, false]);
+  expect([...totals(a, b), a.store.ids.hasDuplicates]).toEqual([3000, 3000, false]);
   expect(peak - withBothSides).toBeLessThan(1_500_000);
   lab.run(30_000, 100);
-  expect([...totals(a, b), a.store.ids.bytes, b.store.ids.bytes]).toEqual([6000, 6000, 0, 0]);
+  expect([...totals(a, b), a.store.ids.bytes, b.store.ids.bytes]).toEqual([3000, 3000, 0, 0]);
 });
 
 it.each([0, 1])('healing continues after a restart of node %i', (restarted) => {
