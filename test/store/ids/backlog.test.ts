@@ -52,6 +52,18 @@ it('the memory for healing does not grow with the duplicates, and none of it rem
   expect([...totals(a, b), a.store.ids.bytes, b.store.ids.bytes]).toEqual([3000, 3000, 0, 0]);
 });
 
+it('duplicates that have written documents leave records only until all nodes have them', () => {
+  const { lab, nodes } = apart('a', 'b');
+  const ring = ({ store }, id) => store.transaction((tx) => tx.collection('calls').set(`${id}`, { id }), { id });
+  deliver(lab, nodes, 0, 3000, ring);
+  nodes[0].store.collection('calls').delete('2999');
+  const withBothSides = nodes[0].store.ids.bytes + nodes[1].store.ids.bytes;
+  lab.link(...nodes);
+  lab.run(15_000, 50);
+  expect(nodes.map(({ store }) => store.collection('calls').count())).toEqual([2999, 2999]);
+  expect(nodes[0].store.ids.bytes).toBeLessThan(2 * withBothSides);
+});
+
 it.each([0, 1])('healing continues after a restart of node %i', (restarted) => {
   const { lab, nodes } = apart('a', 'b');
   deliver(lab, nodes, 0, 1000);
