@@ -1,0 +1,189 @@
+/**
+ * Draws programs from the forms of operations.ts. A step is a line of JavaScript, so a program is its own story.
+ *
+ * Faults need operations to meet. So most steps use a recent key again, and each program has favourites: a few kinds of
+ * keys and of steps that it draws more often. No program excludes any.
+ */
+import { Random } from '../../src/testing/random.js';
+import { ANY_KIND, CHOICES, EVENTS, FOLDERS, KINDS, TRANSACTIONS } from './operations.js';
+
+export interface Step {
+  /** Stays the same while the program shrinks. */
+  readonly id: number;
+  readonly code: string;
+  /** Otherwise the next step follows before any other region has heard of this one. */
+  readonly isAwaited: boolean;
+  /** The forms of its writes. An event has none. */
+  readonly forms: readonly string[];
+}
+
+export interface Program {
+  readonly regions: readonly string[];
+  readonly steps: readonly Step[];
+}
+
+interface Key {
+  readonly folder: string;
+  readonly kind: string;
+}
+
+export const REGIONS = ['us', 'eu', 'ap'];
+/** Each begins in the region with the same index. */
+export const CLIENTS = ['ann', 'bob', 'eve'];
+export const STEPS = { min: 30, max: 100 };
+const RECENT_KEYS = 3;
+
+/** How often each sort of step is drawn, unless it is a favourite. */
+const WEIGHTS = {
+  sdk: 36,
+  transaction: 8,
+  redis: 10,
+  http: 5,
+  burst: 2,
+  again: 4,
+  lostAnswer: 2,
+  cut: 6,
+  heal: 4,
+  kill: 1,
+  restart: 2,
+  failover: 5,
+  time: 3,
+};
+type Sort = keyof typeof WEIGHTS;
+
+export function programOf(seed: number): Program {
+  return new Author(Random.seeded(seed)).write();
+}
+
+export function linesOf({ steps }: Program): string[] {
+  return steps.map(({ code, isAwaited }) => (isAwaited ? `await ${code}` : code));
+}
+
+class Author {
+  readonly #random: Random;
+  readonly #regions: readonly string[];
+  readonly #sorts: readonly Sort[];
+  readonly #kinds: readonly string[];
+  readonly #percent: { readonly expiry: number; readonly id: number; readonly unawaited: number };
+  readonly #steps: Step[] = [];
+  readonly #recent: Key[] = [];
+  #client = 'ann';
+  #forms: string[] = [];
+
+  constructor(random: Random) {
+    this.#random = random;
+    this.#regions = REGIONS.slice(0, random.pick([2, 2, 3]));
+    this.#sorts = (Object.keys(WEIGHTS) as Sort[]).flatMap((sort) =>
+      Array<Sort>(WEIGHTS[sort] * random.pick([1, 1, 1, 3])).fill(sort),
+    );
+    // Most applications use the types at the end, so these are favourites more often.
+    const favourites = [...Object.keys(KINDS), 'register', 'map', 'collection', 'counter', 'bounded', 'bounded'];
+    this.#kinds = [...Object.keys(KINDS), ...[1, 2].flatMap(() => Array<string>(12).fill(random.pick(favourites)))];
+    this.#percent = { expiry: random.pick([15, 40]), id: random.pick([5, 20, 50]), unawaited: random.pick([5, 30]) };
+  }
+
+  write(): Program {
+    const length = this.#random.between(STEPS.min, STEPS.max);
+    while (this.#steps.length < length) {
+      if (this.#random.chance(40)) this.#client = this.#anyClient();
+      this.#addSteps(this.#random.pick(this.#sorts));
+    }
+    return { regions: this.#regions, steps: this.#steps.slice(0, length) };
+  }
+
+  #addSteps(sort: Sort): void {
+    const random = this.#random;
+    const isAwaited = !random.chance(this.#percent.unawaited);
+    this.#forms = [];
+    if (sort in EVENTS) this.#add(this.#fill(random.pick(EVENTS[sort as keyof typeof EVENTS])), true);
+    else if (sort === 'again') {
+      // As when a queue delivers an event twice.
+      const { code, forms } = this.#steps.at(-random.between(1, 6)) ?? { code: '', forms: [] };
+      this.#forms = [...forms];
+      if (forms.length > 0) this.#add(code.replace(/^(ann|bob|eve)/, this.#anyClient()), isAwaited);
+    } else if (sort === 'lostAnswer') {
+      this.#add(`loseAnswers(${this.#client})`, true);
+      this.#add(this.#call(random.pick(['sdk', 'sdk', 'transaction']), this.#key()), false);
+      this.#add(this.#fill(random.pick(EVENTS.failover)), true);
+    } else if (sort === 'burst') {
+      // The same call for the key in each folder. The further keys of a transaction are thus shared.
+      const key = this.#key();
+      const code = this.#call(random.pick(['sdk', 'transaction', 'transaction']), key);
+      const forms = this.#forms;
+      for (const folder of FOLDERS) {
+        this.#forms = forms;
+        this.#add(code.replace(`'${key.folder}.`, `'${folder}.`), folder === FOLDERS.at(-1));
+      }
+    } else this.#add(this.#call(sort, this.#key()), isAwaited);
+  }
+
+  #add(code: string, isAwaited: boolean): void {
+    this.#steps.push({ id: this.#steps.length + 1, code, isAwaited, forms: this.#forms });
+    this.#forms = [];
+  }
+
+  #anyClient(): string {
+    return this.#random.pick(CLIENTS.slice(0, this.#regions.length));
+  }
+
+  #key(): Key {
+    const random = this.#random;
+    const recent = this.#recent;
+    if (recent.length > 0 && random.chance(85)) return random.chance(60) ? recent[0]! : random.pick(recent);
+    const key = { folder: random.pick(['a', 'a', ...FOLDERS]), kind: random.pick(this.#kinds) };
+    recent.unshift(key);
+    recent.splice(RECENT_KEYS);
+    return key;
+  }
+
+  #call(sort: Sort, key: Key): string {
+    const random = this.#random;
+    if (sort === 'transaction') return `${this.#client}.${this.#fill(random.pick(TRANSACTIONS), key)}`;
+    if (sort === 'redis') {
+      const commands = Array.from({ length: random.pick([1, 1, 1, 2]) }, () => this.#write(['redis'], key));
+      const once = random.chance(this.#percent.id / 2) ? [this.#fill('MG.ONCE $id')] : [];
+      const all = commands.length + once.length > 1 ? ['MULTI', ...once, ...commands, 'EXEC'] : commands;
+      return `redis('${random.pick(this.#regions)}', '${all.join('; ')}')`;
+    }
+    if (sort !== 'http') return `${this.#client}.${this.#write(['sdk', 'alone'], key)}`;
+    const id = random.chance(this.#percent.id) ? this.#fill(", { id: '$id' }") : '';
+    return `http('${random.pick(this.#regions)}', '${this.#write(['http'], key)}'${id})`;
+  }
+
+  #write(lists: readonly ('sdk' | 'alone' | 'redis' | 'http')[], key: Key, isInTransaction = false): string {
+    const random = this.#random;
+    // Sometimes a key meets the methods of another type.
+    const kind = KINDS[random.chance(2) ? random.pick(this.#kinds) : key.kind]!;
+    const own = lists.flatMap((list) => kind[list] ?? []);
+    const forms = own.length === 0 || random.chance(22) ? lists.flatMap((list) => ANY_KIND[list] ?? []) : own;
+    // The first form of a list is its usual write.
+    const form = random.chance(35) ? forms[0]! : random.pick(forms);
+    this.#forms.push(form);
+    return this.#fill(form, key, isInTransaction);
+  }
+
+  #fill(form: string, key?: Key, isInTransaction = false): string {
+    const random = this.#random;
+    const sometimes = (percent: number, option: string): string[] => (random.chance(percent) ? [option] : []);
+    const expiry = (): string[] => sometimes(this.#percent.expiry, '$expiry');
+    const once = (): string[] => (isInTransaction ? [] : [...sometimes(this.#percent.id, "id: '$id'"), ...sometimes(2, 'durable: 1')]);
+    const rights = (): string[] => (isInTransaction ? [] : [...sometimes(40, 'timeoutMs: 700'), ...sometimes(30, 'failFast: true')]);
+    const options = (all: readonly string[]): string => (all.length === 0 ? '' : this.#fill(`, { ${all.join(', ')} }`));
+    const parts: Readonly<Record<string, () => string>> = {
+      key: () => `${key!.folder}.${KINDS[key!.kind]!.name ?? key!.kind}`,
+      folder: () => key!.folder,
+      who: () => this.#client,
+      region: () => random.pick(this.#regions),
+      options: () => options([...expiry(), ...once()]),
+      once: () => options(once()),
+      debit: () => options([...sometimes(this.#percent.expiry / 4, '$expiry'), ...once(), ...rights()]),
+      whole: () => options([...once(), ...rights()]),
+      own: () => this.#write(['sdk'], key!, true),
+      write: () => this.#write(['sdk'], random.chance(50) ? this.#key() : { folder: 'a', kind: random.pick(this.#kinds) }, true),
+    };
+    return form
+      .replaceAll(/<([^<>]*)>/g, (_, choices: string) => random.pick(choices.split('|')))
+      .replaceAll(/\$([a-z]+)_?/g, (_, name: string) => parts[name]?.() ?? this.#fill(random.pick(CHOICES[name]!)))
+      .replaceAll('(, ', '(');
+  }
+}

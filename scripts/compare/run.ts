@@ -1,0 +1,109 @@
+/**
+ * Runs a program on one build, heals all faults, and reads the data of each region.
+ *
+ * The outcome must not depend on how many messages or timers a build needs. So the date moves only between steps, and
+ * two steps are either much closer than the delay between regions, or so far apart that the cluster has come to rest.
+ */
+import { inspect } from 'node:util';
+import { compileFunction } from 'node:vm';
+import type { Database } from '../../src/client/index.js';
+import { KINDS } from './operations.js';
+import type { Program, Step } from './programs.js';
+import { forgetPorts } from './virtual-network.js';
+import { alignTo, endsWithin, pass, seedChance, setDate } from './virtual-time.js';
+import { type Build, LONG_MS, ONE_WAY_MS, World } from './world.js';
+
+export interface Outcome {
+  /** By subject, such as `the value of a.map`. */
+  readonly data: ReadonlyMap<string, string>;
+  /** The code of each refused write, by the id of its step. */
+  readonly refusals: ReadonlyMap<number, string>;
+  /** Why the program has not come to its end. */
+  readonly fault: string | undefined;
+}
+
+const STEP_DATE_MS = 2000;
+const UNAWAITED_MS = 4;
+const REST_MS = 5 * ONE_WAY_MS;
+const ANSWER_MS = 120_000;
+const RUN_MS = 3_600_000;
+export const ABSENT = 'absent';
+
+let runs = 0;
+
+export async function run(build: Build, { regions, steps }: Program): Promise<Outcome> {
+  const refusals = new Map<number, string>();
+  await alignTo(RUN_MS);
+  forgetPorts();
+  seedChance(0);
+  // The incarnations of a process are its dates, and never decrease. The cluster's clock is independent of them.
+  setDate(1e12 + 1000 * runs++);
+  const world = await World.start(build, regions);
+  const play = async (): Promise<Map<string, string>> => {
+    await takeSteps(world, steps, refusals);
+    await world.heal();
+    await world.restart();
+    await pass(LONG_MS);
+    await world.cluster.converged();
+    return merged(regions, await Promise.all(regions.map((region) => dataOf(world.cluster.client(region)))));
+  };
+  try {
+    const playing = play();
+    if (!(await endsWithin(RUN_MS, playing))) throw new Error('the program does not end');
+    return { data: await playing, refusals, fault: undefined };
+  } catch (error) {
+    return { data: new Map(), refusals, fault: String(error) };
+  } finally {
+    await world.close();
+  }
+}
+
+async function takeSteps(world: World, steps: readonly Step[], refusals: Map<number, string>): Promise<void> {
+  const { scope, cluster } = world;
+  const [names, values] = [Object.keys(scope), Object.values(scope)];
+  const pending: Promise<unknown>[] = [];
+  const rest = async (): Promise<void> => {
+    const count = pending.length;
+    if (!(await endsWithin(ANSWER_MS, Promise.all(pending.splice(0))))) throw new Error('a call gets no answer');
+    await pass(REST_MS);
+    await alignTo(ONE_WAY_MS);
+    cluster.clock.advance(STEP_DATE_MS - count);
+  };
+  await alignTo(LONG_MS / 6);
+  for (const { id, code, isAwaited, forms } of steps) {
+    seedChance(id);
+    const call = async (): Promise<unknown> => compileFunction(`return ${code}`, names)(...values);
+    const refused = (error: { code?: string }): unknown => refusals.set(id, error.code ?? String(error));
+    // A millisecond orders the writes that are not awaited.
+    cluster.clock.advance(1);
+    pending.push(forms.length === 0 ? call() : call().catch(refused));
+    await (isAwaited ? rest() : pass(UNAWAITED_MS));
+  }
+  await rest();
+}
+
+async function dataOf(db: Database): Promise<Map<string, string>> {
+  const data = new Map<string, string>();
+  const read = async (key: string): Promise<void> => {
+    const [settings, ttl] = await Promise.all([db.settings(key), db.ttl(key)]);
+    const type = settings?.type ?? 'no type';
+    const value = await KINDS[type]?.read?.(db, key);
+    const shown = inspect(value, { depth: 9, sorted: true, breakLength: Infinity, compact: true });
+    data.set(`the value of ${key}`, `${type} ${shown}`);
+    data.set(`the expiry of ${key}`, ttl === undefined || ttl === Infinity ? 'never' : `in ${Math.round(ttl / 1000)} s`);
+  };
+  await Promise.all((await db.keys('')).map(read));
+  return data;
+}
+
+/** Names the regions only where they disagree. */
+function merged(regions: readonly string[], all: readonly Map<string, string>[]): Map<string, string> {
+  const subjects = new Set(all.flatMap((data) => [...data.keys()]));
+  return new Map(
+    [...subjects].sort().map((subject) => {
+      const values = all.map((data) => data.get(subject) ?? ABSENT);
+      const named = values.map((value, i) => `${value} in ${regions[i]}`);
+      return [subject, new Set(values).size === 1 ? values[0]! : named.join(', ')];
+    }),
+  );
+}

@@ -1,0 +1,97 @@
+/**
+ * Compares the outcomes of a program on two builds, and decides whether their differences are intended.
+ *
+ * Each difference shrinks by itself, and a row must match what is left. Behind an intended difference another one could
+ * hide, at the same key. So the program then runs again without the write that has caused it, until none is left.
+ */
+import type { IntendedDifference } from '../../test/release/intended-differences.js';
+import { linesOf, type Program } from './programs.js';
+import { ABSENT, type Outcome, run } from './run.js';
+import { shrink } from './shrink.js';
+import type { Build } from './world.js';
+
+export interface Difference {
+  readonly what: IntendedDifference['what'] | 'fault';
+  /** Such as `the value of a.map`. */
+  readonly subject: string;
+  readonly before: string;
+  readonly now: string;
+}
+
+export interface Failure {
+  /** Shrunk. */
+  readonly program: Program;
+  readonly difference: Difference;
+}
+
+export interface Verdict {
+  readonly failure: Failure | undefined;
+  /** The indexes of the rows that were needed. */
+  readonly rows: readonly number[];
+  /** The forms of the writes that the present build has accepted. */
+  readonly accepted: readonly string[];
+}
+
+export async function judge(
+  builds: readonly [previous: Build, present: Build],
+  whole: Program,
+  table: readonly IntendedDifference[],
+): Promise<Verdict> {
+  const known = new Map<string, readonly [Outcome, Outcome]>();
+  const outcomesOf = async (program: Program): Promise<readonly [Outcome, Outcome]> => {
+    const name = JSON.stringify(program);
+    if (!known.has(name)) known.set(name, [await run(builds[0], program), await run(builds[1], program)]);
+    return known.get(name)!;
+  };
+  const compare = async (program: Program): Promise<Difference[]> => differencesOf(...(await outcomesOf(program)));
+  const [, { refusals }] = await outcomesOf(whole);
+  const accepted = whole.steps.flatMap(({ id, forms }) => (refusals.has(id) ? [] : forms));
+  const rows = new Set<number>();
+  for (let program = whole; ; ) {
+    const differences = await compare(program);
+    if (differences.length === 0) return { failure: undefined, rows: [...rows], accepted };
+    const causes = new Set<number>();
+    for (const { subject } of differences) {
+      const find = async (one: Program): Promise<Difference | undefined> =>
+        (await compare(one)).find((other) => other.subject === subject);
+      const key = / of (\S+?)(:1)?$/.exec(subject)?.[1] ?? '';
+      const shrunk = await shrink(program, key, async (one) => (await find(one)) !== undefined);
+      const failure = { program: shrunk, difference: (await find(shrunk))! };
+      const row = table.findIndex((one) => matches(one, failure));
+      const cause = shrunk.steps.findLast(({ forms }) => forms.length > 0);
+      if (row < 0 || cause === undefined) return { failure, rows: [...rows], accepted };
+      rows.add(row);
+      causes.add(cause.id);
+    }
+    program = { ...program, steps: program.steps.filter(({ id }) => !causes.has(id)) };
+  }
+}
+
+/** Refusals come first, because they often explain the data. */
+function differencesOf(before: Outcome, now: Outcome): Difference[] {
+  if ((before.fault ?? now.fault) !== undefined)
+    return [{ what: 'fault', subject: 'the run', before: before.fault ?? 'ends', now: now.fault ?? 'ends' }];
+  const differences: Difference[] = [];
+  for (const [id, code] of now.refusals)
+    if (!before.refusals.has(id))
+      differences.push({ what: 'refusal', subject: `step ${id}`, before: 'accepted', now: code });
+  for (const subject of new Set([...before.data.keys(), ...now.data.keys()])) {
+    const [was, is] = [before.data.get(subject) ?? ABSENT, now.data.get(subject) ?? ABSENT];
+    const what = subject.startsWith('the value') ? 'value' : 'expiry';
+    // A missing key is a difference of its value alone.
+    if (was !== is && (what === 'value' || (was !== ABSENT && is !== ABSENT)))
+      differences.push({ what, subject, before: was, now: is });
+  }
+  return differences;
+}
+
+function matches(row: IntendedDifference, { program, difference }: Failure): boolean {
+  const lines = linesOf(program);
+  return (
+    row.what === difference.what &&
+    row.before.test(difference.before) &&
+    row.now.test(difference.now) &&
+    row.needs.every((pattern) => lines.some((line) => pattern.test(line))) &&
+    !lines.some((line) => row.without?.test(line))
+  );
+}
