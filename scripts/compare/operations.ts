@@ -64,7 +64,7 @@ async function readMap(db: Database, key: string): Promise<unknown> {
 export const KINDS: Readonly<Record<string, Kind>> = {
   counter: {
     sdk: ["counter('$key').increment($n$options)", "counter('$key').<reset|delete>($once)"],
-    alone: ["counter('$key').take($once)"],
+    alone: ["counter('$key').take()"],
     redis: ['INCRBY $key $n'],
     http: ['POST /v1/counters/$key$query {"increment":$n}', 'DELETE /v1/counters/$key'],
     read: (db, key) => db.counter(key).value(),
@@ -98,7 +98,7 @@ export const KINDS: Readonly<Record<string, Kind>> = {
     read: async (db, key) => (await db.log(key).last(100)).map(({ value }) => value),
   },
   window: {
-    sdk: ["window('$key', WINDOW).add($p, <undefined|START>$options)", "window('$key', WINDOW).clear($once)"],
+    sdk: ["window('$key', WINDOW).add($p$options)", "window('$key', WINDOW).add($p, { at: START })", "window('$key', WINDOW).clear($once)"],
     read: async (db, key) => (await db.window(key, WINDOW).series(START, START + 6 * 3_600_000, 60_000)).join().replaceAll(/(,0)+/g, (zeros) => `,${zeros.length / 2}×0`),
   },
   flag: {
@@ -188,7 +188,7 @@ export const KINDS: Readonly<Record<string, Kind>> = {
 
 /** For keys of any type. */
 export const ANY_KIND: Kind = {
-  sdk: ["delete('$key'$once)", "delete('$key')", "expire('$key', '$seconds_s'$once)", "<persist('$key'|expireAt('$key', $time>$once)"],
+  sdk: ["delete('$key')", "expire('$key', '$seconds_s')", "<persist('$key')|expireAt('$key', $time)>"],
   redis: ['DEL $key', 'EXPIRE $key $seconds<||| NX| GT| LT>', 'PERSIST $key'],
   http: ['DELETE /v1/keys/$key', 'POST /v1/keys/$key {<"expire":$seconds_000|"persist":true>}'],
 };

@@ -43,9 +43,9 @@ const WEIGHTS = {
   again: 4,
   lostAnswer: 2,
   cut: 6,
-  heal: 4,
+  heal: 5,
   kill: 1,
-  restart: 2,
+  restart: 6,
   failover: 5,
   time: 3,
 };
@@ -67,6 +67,8 @@ class Author {
   readonly #percent: { readonly expiry: number; readonly id: number; readonly unawaited: number };
   readonly #steps: Step[] = [];
   readonly #recent: Key[] = [];
+  /** The events that nothing has undone yet. */
+  readonly #faults = new Set<string>();
   #client = 'ann';
   #forms: string[] = [];
 
@@ -95,7 +97,7 @@ class Author {
     const random = this.#random;
     const isAwaited = !random.chance(this.#percent.unawaited);
     this.#forms = [];
-    if (sort in EVENTS) this.#add(this.#fill(random.pick(EVENTS[sort as keyof typeof EVENTS])), true);
+    if (sort in EVENTS) this.#addEvent(sort as keyof typeof EVENTS);
     else if (sort === 'again') {
       // As when a queue delivers an event twice.
       const { code, forms } = this.#steps.at(-random.between(1, 6)) ?? { code: '', forms: [] };
@@ -103,23 +105,30 @@ class Author {
       if (forms.length > 0) this.#add(code.replace(/^(ann|bob|eve)/, this.#anyClient()), isAwaited);
     } else if (sort === 'lostAnswer') {
       this.#add(`loseAnswers(${this.#client})`, true);
+      this.#forms = [];
       this.#add(this.#call(random.pick(['sdk', 'sdk', 'transaction']), this.#key()), false);
+      this.#forms = [];
       this.#add(this.#fill(random.pick(EVENTS.failover)), true);
     } else if (sort === 'burst') {
       // The same call for the key in each folder. The further keys of a transaction are thus shared.
       const key = this.#key();
       const code = this.#call(random.pick(['sdk', 'transaction', 'transaction']), key);
-      const forms = this.#forms;
       for (const folder of FOLDERS) {
-        this.#forms = forms;
         this.#add(code.replace(`'${key.folder}.`, `'${folder}.`), folder === FOLDERS.at(-1));
       }
     } else this.#add(this.#call(sort, this.#key()), isAwaited);
   }
 
+  #addEvent(event: keyof typeof EVENTS): void {
+    const fault = { heal: 'cut', restart: 'kill' }[event as string];
+    if (fault !== undefined && !this.#faults.delete(fault)) return;
+    if (event === 'cut' && this.#faults.has(event) && this.#regions.length === 2) return;
+    this.#faults.add(event);
+    this.#add(this.#fill(this.#random.pick(EVENTS[event])), true);
+  }
+
   #add(code: string, isAwaited: boolean): void {
     this.#steps.push({ id: this.#steps.length + 1, code, isAwaited, forms: this.#forms });
-    this.#forms = [];
   }
 
   #anyClient(): string {
@@ -138,6 +147,9 @@ class Author {
 
   #call(sort: Sort, key: Key): string {
     const random = this.#random;
+    // If its type has no such form, the key would only be deleted or expired.
+    const own = KINDS[key.kind]![sort === 'redis' || sort === 'http' ? sort : 'sdk'] ?? [];
+    if (sort !== 'sdk' && own.length === 0 && random.chance(75)) return this.#call('sdk', key);
     if (sort === 'transaction') return `${this.#client}.${this.#fill(random.pick(TRANSACTIONS), key)}`;
     if (sort === 'redis') {
       const commands = Array.from({ length: random.pick([1, 1, 1, 2]) }, () => this.#write(['redis'], key));
@@ -167,7 +179,7 @@ class Author {
     const sometimes = (percent: number, option: string): string[] => (random.chance(percent) ? [option] : []);
     const expiry = (): string[] => sometimes(this.#percent.expiry, '$expiry');
     const once = (): string[] => (isInTransaction ? [] : [...sometimes(this.#percent.id, "id: '$id'"), ...sometimes(2, 'durable: 1')]);
-    const rights = (): string[] => (isInTransaction ? [] : [...sometimes(40, 'timeoutMs: 700'), ...sometimes(30, 'failFast: true')]);
+    const rights = (): string[] => (isInTransaction ? [] : [...sometimes(40, 'timeoutMs: 400'), ...sometimes(30, 'failFast: true')]);
     const options = (all: readonly string[]): string => (all.length === 0 ? '' : this.#fill(`, { ${all.join(', ')} }`));
     const parts: Readonly<Record<string, () => string>> = {
       key: () => `${key!.folder}.${KINDS[key!.kind]!.name ?? key!.kind}`,

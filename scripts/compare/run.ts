@@ -24,7 +24,9 @@ export interface Outcome {
 
 const STEP_DATE_MS = 2000;
 const UNAWAITED_MS = 4;
-const REST_MS = 5 * ONE_WAY_MS;
+const REST_MS = 4 * ONE_WAY_MS;
+/** The period of an idle node. */
+const TICK_MS = 100;
 const ANSWER_MS = 120_000;
 const RUN_MS = 3_600_000;
 export const ABSENT = 'absent';
@@ -43,7 +45,7 @@ export async function run(build: Build, { regions, steps }: Program): Promise<Ou
     await takeSteps(world, steps, refusals);
     await world.heal();
     await world.restart();
-    await pass(LONG_MS);
+    await pass(steps.some(({ code }) => /gauge\(|presence\(/.test(code)) ? LONG_MS : 10 * REST_MS);
     await world.cluster.converged();
     return merged(regions, await Promise.all(regions.map((region) => dataOf(world.cluster.client(region)))));
   };
@@ -66,10 +68,10 @@ async function takeSteps(world: World, steps: readonly Step[], refusals: Map<num
     const count = pending.length;
     if (!(await endsWithin(ANSWER_MS, Promise.all(pending.splice(0))))) throw new Error('a call gets no answer');
     await pass(REST_MS);
-    await alignTo(ONE_WAY_MS);
+    await alignTo(TICK_MS);
     cluster.clock.advance(STEP_DATE_MS - count);
   };
-  await alignTo(LONG_MS / 6);
+  await alignTo(1000);
   for (const { id, code, isAwaited, forms } of steps) {
     seedChance(id);
     const call = async (): Promise<unknown> => compileFunction(`return ${code}`, names)(...values);

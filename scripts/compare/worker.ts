@@ -1,5 +1,6 @@
 /** A worker process of campaign.ts: judges the seeds of its one message, and answers for each. */
 import type { Order } from './campaign.js';
+import { replaceMemory } from './virtual-memory.js';
 import { programOf } from './programs.js';
 import { judge } from './verdict.js';
 import { replaceNetwork } from './virtual-network.js';
@@ -8,6 +9,9 @@ import { loadBuild } from './world.js';
 
 replaceTimeAndChance();
 replaceNetwork();
+replaceMemory();
+// A network partition makes an error of each attempt to connect.
+Error.stackTraceLimit = 0;
 
 async function work({ previous, present, seeds, table }: Order): Promise<void> {
   const builds = [loadBuild(previous), loadBuild(present)] as const;

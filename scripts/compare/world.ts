@@ -17,9 +17,11 @@ import { CLIENTS } from './programs.js';
 import { portTo, VirtualSocket } from './virtual-network.js';
 import { pass } from './virtual-time.js';
 
-export const ONE_WAY_MS = 100;
+export const ONE_WAY_MS = 50;
 /** Longer than the grace period of clients. */
 export const LONG_MS = 12_000;
+/** The default would make a network partition last for long. */
+const DURABLE_MS = 2000;
 
 // The CommonJS files load their further parts without waiting for the real disk.
 const require = createRequire(import.meta.url);
@@ -60,7 +62,7 @@ export class World {
         () => world.#portOf(route.region),
         (socket) => route.sockets.push(socket),
       );
-      world.#routes.set(await connect(`http://127.0.0.1:${port}`), route);
+      world.#routes.set(await connect(`http://127.0.0.1:${port}`, { durableTimeout: DURABLE_MS }), route);
     }
     return world;
   }
@@ -83,7 +85,7 @@ export class World {
       loseAnswers: (db: sdk.Database) => this.#loseAnswers(db),
       sleep: (seconds: number) => {
         this.cluster.clock.advance(seconds * 1000);
-        return pass(seconds < 60 ? 0 : LONG_MS);
+        return pass(seconds < 600 ? 0 : LONG_MS);
       },
     };
   }

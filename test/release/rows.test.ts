@@ -4,11 +4,10 @@ import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { buildOf, commandOf, RELEASE_0_6 } from '../../scripts/previous.js';
 import { aFolder, aNode } from '../node/nodes.js';
-import { OLDEST_PROGRAM } from './previous-build.js';
 
 it.each([
   ['release 0.6 refuses a folder with rows', commandOf(buildOf(RELEASE_0_6)), {}],
-  ['release 0.7 refuses a folder with updated rows', OLDEST_PROGRAM, { b: 5 }],
+  ['release 0.7 refuses a folder with updated rows', commandOf(buildOf('0917b831')), { b: 5 }],
 ])('%s, and does not take them for damage', async (_, program, changes) => {
   const data = await aFolder();
   const first = await aNode({ data });

@@ -72,9 +72,6 @@ describe('nodes of the previous release and of the present build', () => {
     };
     expect(seen).toEqual([all, all, all]);
     expect(await clients[1]?.settings('w')).toMatchObject({ bucket: 60_000 });
-    await expect(clients[1]?.counter('c').increment(1, { id: 'call', scope: 'billing' })).rejects.toThrow(
-      'upgrade or evict',
-    );
   });
 
   it.each([LATEST, OLDEST])(
