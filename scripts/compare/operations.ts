@@ -5,7 +5,7 @@
  * programs.ts draws:
  *
  *   $key, $folder   the step's key, such as `a.map`, and its beginning
- *   $who, $region   a client, and a region
+ *   $who, $region   a client, and a region. `$elsewhere` is usually not the client's
  *   $options        the options of a write that may set an expiry. `$once` has none for that, and `$debit` more
  *   $own, $write    in a transaction: a form of `sdk` with the same key, and with any. `$whole` are its options
  *
@@ -205,6 +205,6 @@ export const EVENTS = {
   heal: ['heal()'],
   kill: ["kill('$region')"],
   restart: ['restart()'],
-  failover: ["failOver($who, '$region')"],
+  failover: ["failOver($who, '$elsewhere')"],
   time: ['sleep(<6|6|20|60|700>)'],
 };

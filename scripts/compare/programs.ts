@@ -35,19 +35,19 @@ const RECENT_KEYS = 3;
 
 /** How often each sort of step is drawn, unless it is a favourite. */
 const WEIGHTS = {
-  sdk: 36,
+  sdk: 32,
   transaction: 8,
-  redis: 10,
-  http: 5,
-  burst: 2,
+  redis: 8,
+  http: 4,
+  burst: 3,
   again: 4,
   lostAnswer: 2,
-  cut: 6,
-  heal: 5,
+  cut: 12,
+  heal: 9,
   kill: 1,
   restart: 6,
-  failover: 5,
-  time: 3,
+  failover: 7,
+  time: 4,
 };
 type Sort = keyof typeof WEIGHTS;
 
@@ -69,6 +69,7 @@ class Author {
   readonly #recent: Key[] = [];
   /** The events that nothing has undone yet. */
   readonly #faults = new Set<string>();
+  readonly #places = new Map<string, string>();
   #client = 'ann';
   #forms: string[] = [];
 
@@ -76,18 +77,18 @@ class Author {
     this.#random = random;
     this.#regions = REGIONS.slice(0, random.pick([2, 2, 3]));
     this.#sorts = (Object.keys(WEIGHTS) as Sort[]).flatMap((sort) =>
-      Array<Sort>(WEIGHTS[sort] * random.pick([1, 1, 1, 3])).fill(sort),
+      Array<Sort>(WEIGHTS[sort] * random.pick([1, 1, 1, 2, 3])).fill(sort),
     );
     // Most applications use the types at the end, so these are favourites more often.
     const favourites = [...Object.keys(KINDS), 'register', 'map', 'collection', 'counter', 'bounded', 'bounded'];
     this.#kinds = [...Object.keys(KINDS), ...[1, 2].flatMap(() => Array<string>(12).fill(random.pick(favourites)))];
-    this.#percent = { expiry: random.pick([15, 40]), id: random.pick([5, 20, 50]), unawaited: random.pick([5, 30]) };
+    this.#percent = { expiry: random.pick([20, 40, 50]), id: random.pick([5, 20, 50]), unawaited: random.pick([5, 30]) };
   }
 
   write(): Program {
     const length = this.#random.between(STEPS.min, STEPS.max);
     while (this.#steps.length < length) {
-      if (this.#random.chance(40)) this.#client = this.#anyClient();
+      if (this.#random.chance(60)) this.#client = this.#anyClient();
       this.#addSteps(this.#random.pick(this.#sorts));
     }
     return { regions: this.#regions, steps: this.#steps.slice(0, length) };
@@ -97,7 +98,13 @@ class Author {
     const random = this.#random;
     const isAwaited = !random.chance(this.#percent.unawaited);
     this.#forms = [];
-    if (sort in EVENTS) this.#addEvent(sort as keyof typeof EVENTS);
+    // A failover matters most between two writes of its client.
+    if (sort === 'failover') {
+      this.#addSteps('sdk');
+      this.#forms = [];
+      this.#addEvent(sort);
+      this.#addSteps('sdk');
+    } else if (sort in EVENTS) this.#addEvent(sort as keyof typeof EVENTS);
     else if (sort === 'again') {
       // As when a queue delivers an event twice.
       const { code, forms } = this.#steps.at(-random.between(1, 6)) ?? { code: '', forms: [] };
@@ -122,13 +129,21 @@ class Author {
   #addEvent(event: keyof typeof EVENTS): void {
     const fault = { heal: 'cut', restart: 'kill' }[event as string];
     if (fault !== undefined && !this.#faults.delete(fault)) return;
-    if (event === 'cut' && this.#faults.has(event) && this.#regions.length === 2) return;
+    if (event === 'cut' && this.#faults.has(event) && (this.#regions.length === 2 || this.#random.chance(70))) return;
     this.#faults.add(event);
     this.#add(this.#fill(this.#random.pick(EVENTS[event])), true);
   }
 
   #add(code: string, isAwaited: boolean): void {
     this.#steps.push({ id: this.#steps.length + 1, code, isAwaited, forms: this.#forms });
+  }
+
+  /** Usually another region than the client's last one. */
+  #move(): string {
+    const from = this.#places.get(this.#client) ?? REGIONS[CLIENTS.indexOf(this.#client)];
+    const to = this.#random.pick(this.#regions.filter((region) => region !== from || this.#random.chance(20)));
+    this.#places.set(this.#client, to);
+    return to;
   }
 
   #anyClient(): string {
@@ -138,7 +153,7 @@ class Author {
   #key(): Key {
     const random = this.#random;
     const recent = this.#recent;
-    if (recent.length > 0 && random.chance(85)) return random.chance(60) ? recent[0]! : random.pick(recent);
+    if (recent.length > 0 && random.chance(85)) return random.chance(75) ? recent[0]! : random.pick(recent);
     const key = { folder: random.pick(['a', 'a', ...FOLDERS]), kind: random.pick(this.#kinds) };
     recent.unshift(key);
     recent.splice(RECENT_KEYS);
@@ -179,12 +194,13 @@ class Author {
     const sometimes = (percent: number, option: string): string[] => (random.chance(percent) ? [option] : []);
     const expiry = (): string[] => sometimes(this.#percent.expiry, '$expiry');
     const once = (): string[] => (isInTransaction ? [] : [...sometimes(this.#percent.id, "id: '$id'"), ...sometimes(2, 'durable: 1')]);
-    const rights = (): string[] => (isInTransaction ? [] : [...sometimes(40, 'timeoutMs: 400'), ...sometimes(30, 'failFast: true')]);
+    const rights = (): string[] => (isInTransaction ? [] : [...sometimes(70, 'timeoutMs: 400'), ...sometimes(30, 'failFast: true')]);
     const options = (all: readonly string[]): string => (all.length === 0 ? '' : this.#fill(`, { ${all.join(', ')} }`));
     const parts: Readonly<Record<string, () => string>> = {
       key: () => `${key!.folder}.${KINDS[key!.kind]!.name ?? key!.kind}`,
       folder: () => key!.folder,
       who: () => this.#client,
+      elsewhere: () => this.#move(),
       region: () => random.pick(this.#regions),
       options: () => options([...expiry(), ...once()]),
       once: () => options(once()),

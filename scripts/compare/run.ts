@@ -18,8 +18,15 @@ export interface Outcome {
   readonly data: ReadonlyMap<string, string>;
   /** The code of each refused write, by the id of its step. */
   readonly refusals: ReadonlyMap<number, string>;
+  /** The data of one region after each `heal`, by the number of steps up to it. */
+  readonly stages: ReadonlyMap<number, string>;
   /** Why the program has not come to its end. */
   readonly fault: string | undefined;
+}
+
+interface Notes {
+  readonly refusals: Map<number, string>;
+  readonly stages: Map<number, string>;
 }
 
 const STEP_DATE_MS = 2000;
@@ -34,7 +41,7 @@ export const ABSENT = 'absent';
 let runs = 0;
 
 export async function run(build: Build, { regions, steps }: Program): Promise<Outcome> {
-  const refusals = new Map<number, string>();
+  const notes: Notes = { refusals: new Map(), stages: new Map() };
   await alignTo(RUN_MS);
   forgetPorts();
   seedChance(0);
@@ -42,7 +49,7 @@ export async function run(build: Build, { regions, steps }: Program): Promise<Ou
   setDate(1e12 + 1000 * runs++);
   const world = await World.start(build, regions);
   const play = async (): Promise<Map<string, string>> => {
-    await takeSteps(world, steps, refusals);
+    await takeSteps(world, steps, notes);
     await world.heal();
     await world.restart();
     await pass(steps.some(({ code }) => /gauge\(|presence\(/.test(code)) ? LONG_MS : 10 * REST_MS);
@@ -52,15 +59,15 @@ export async function run(build: Build, { regions, steps }: Program): Promise<Ou
   try {
     const playing = play();
     if (!(await endsWithin(RUN_MS, playing))) throw new Error('the program does not end');
-    return { data: await playing, refusals, fault: undefined };
+    return { data: await playing, ...notes, fault: undefined };
   } catch (error) {
-    return { data: new Map(), refusals, fault: String(error) };
+    return { data: new Map(), ...notes, fault: String(error) };
   } finally {
     await world.close();
   }
 }
 
-async function takeSteps(world: World, steps: readonly Step[], refusals: Map<number, string>): Promise<void> {
+async function takeSteps(world: World, steps: readonly Step[], { refusals, stages }: Notes): Promise<void> {
   const { scope, cluster } = world;
   const [names, values] = [Object.keys(scope), Object.values(scope)];
   const pending: Promise<unknown>[] = [];
@@ -72,7 +79,7 @@ async function takeSteps(world: World, steps: readonly Step[], refusals: Map<num
     cluster.clock.advance(STEP_DATE_MS - count);
   };
   await alignTo(1000);
-  for (const { id, code, isAwaited, forms } of steps) {
+  for (const [i, { id, code, isAwaited, forms }] of steps.entries()) {
     seedChance(id);
     const call = async (): Promise<unknown> => compileFunction(`return ${code}`, names)(...values);
     const refused = (error: { code?: string }): unknown => refusals.set(id, error.code ?? String(error));
@@ -80,6 +87,7 @@ async function takeSteps(world: World, steps: readonly Step[], refusals: Map<num
     cluster.clock.advance(1);
     pending.push(forms.length === 0 ? call() : call().catch(refused));
     await (isAwaited ? rest() : pass(UNAWAITED_MS));
+    if (code === 'heal()') stages.set(i + 1, [...(await dataOf(cluster.client(cluster.running[0]!)))].sort().join());
   }
   await rest();
 }

@@ -44,18 +44,28 @@ export async function judge(
     return known.get(name)!;
   };
   const compare = async (program: Program): Promise<Difference[]> => differencesOf(...(await outcomesOf(program)));
+  /** The shortest beginning of the program that ends differently, since later writes often overwrite a difference. */
+  const differing = async (program: Program): Promise<Program> => {
+    const [before, now] = await outcomesOf(program);
+    for (const [length, data] of now.stages) {
+      const beginning = { ...program, steps: program.steps.slice(0, length) };
+      if (data !== before.stages.get(length) && (await compare(beginning)).length > 0) return beginning;
+    }
+    return program;
+  };
   const [, { refusals }] = await outcomesOf(whole);
   const accepted = whole.steps.flatMap(({ id, forms }) => (refusals.has(id) ? [] : forms));
   const rows = new Set<number>();
   for (let program = whole; ; ) {
-    const differences = await compare(program);
+    const part = await differing(program);
+    const differences = await compare(part);
     if (differences.length === 0) return { failure: undefined, rows: [...rows], accepted };
     const causes = new Set<number>();
     for (const { subject } of differences) {
       const find = async (one: Program): Promise<Difference | undefined> =>
         (await compare(one)).find((other) => other.subject === subject);
       const key = / of (\S+?)(:1)?$/.exec(subject)?.[1] ?? '';
-      const shrunk = await shrink(program, key, async (one) => (await find(one)) !== undefined);
+      const shrunk = await shrink(part, key, async (one) => (await find(one)) !== undefined);
       const failure = { program: shrunk, difference: (await find(shrunk))! };
       const row = table.findIndex((one) => matches(one, failure));
       const cause = shrunk.steps.findLast(({ forms }) => forms.length > 0);

@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process';
 import { readdir, readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
+import { transformWithOxc } from 'vite';
 import { expect, it } from 'vitest';
 import { buildOf, PREVIOUS, RELEASE_0_6 } from '../../scripts/previous.js';
 import { readSettings } from '../../src/cli/settings/settings.js';
@@ -16,7 +17,10 @@ import { freePort } from '../processes/free-port.js';
 import { RegionProcess } from '../processes/region-process.js';
 import { aPreviousClient, PREVIOUS_PROGRAM } from './previous-build.js';
 
-const [source] = blocksOf(`${buildOf(PREVIOUS)}/docs/start/wallboard.md`, 'js');
+const recipe = blocksOf(`${buildOf(PREVIOUS)}/docs/start/wallboard.md`, 'ts').findLast((block) =>
+  block.includes('function record'),
+);
+const { code: source } = await transformWithOxc(recipe, 'calls.ts');
 const { record } = await import(/* @vite-ignore */ `data:text/javascript,${encodeURIComponent(source)}`);
 const call = (n) => ({ id: `c${n}`, at: Date.now(), queue: `q${n % 5}`, wait: 12, price: 0.25 });
 const PATIENT = { timeoutMs: 60_000 };
