@@ -33,8 +33,7 @@ const order = { previous: options.previous, present: options.present, seeds, tab
 const uses = INTENDED_DIFFERENCES.map(() => 0);
 const began = performance.now();
 let [done, failed] = [0, 0];
-const summary = (): string =>
-  `${done} programs, ${failed} failed, ${Math.round((performance.now() - began) / 1000)} s`;
+const summary = (): string => `${done} programs, ${failed} failed, ${Math.round((performance.now() - began) / 1000)} s`;
 
 await compareSeeds(order, workers, (seed, { failure, rows }) => {
   done++;

@@ -27,6 +27,7 @@ const PARTS: Readonly<Record<string, readonly string[]>> = {
   // The replay's 64 partitions keep two cores busy, so it would starve the other files.
   large: [`${FULL} large ${LARGE.filter((start) => start !== REPLAY).join(' ')}`, `${FULL} large ${REPLAY}`],
   previous: ['FULL=1 npm run --silent test:release', `${SIM} --seeds 300 --previous '${PREVIOUS}'`],
+  compare: [`npx tsx scripts/compare.ts --all --first ${SEED} --previous '${PREVIOUS}'`],
   drill: ['npx tsx scripts/drill.ts'],
   chaos: [
     CHAOS,

@@ -24,7 +24,9 @@ export async function compareSeeds(
   heard: (seed: number, verdict: Verdict) => boolean,
 ): Promise<void> {
   const builds = { previous: buildOf(order.previous), present: buildOf(order.present) };
-  const children = order.seeds.slice(0, workers).map(() => fork(WORKER, { serialization: 'advanced', execArgv: WORKER_FLAGS }));
+  const children = order.seeds
+    .slice(0, workers)
+    .map(() => fork(WORKER, { serialization: 'advanced', execArgv: WORKER_FLAGS }));
   let left = order.seeds.length;
   try {
     await new Promise<void>((resolve, reject) => {
@@ -32,7 +34,9 @@ export async function compareSeeds(
         const seeds = order.seeds.filter((_, at) => at % children.length === i);
         let done = 0;
         child.send({ ...order, ...builds, seeds } satisfies Order);
-        child.on('exit', (status, signal) => reject(new Error(`a worker ended with ${status ?? signal} at seed ${seeds[done]}`)));
+        child.on('exit', (status, signal) =>
+          reject(new Error(`a worker ended with ${status ?? signal} at seed ${seeds[done]}`)),
+        );
         child.on('message', ([seed, verdict]: [number, Verdict]) => {
           done++;
           if (left > 0) left = heard(seed, verdict) ? left - 1 : 0;
@@ -47,10 +51,14 @@ export async function compareSeeds(
 
 export function storyOf(seed: number, { program, difference }: Failure, { previous, present }: Order): string {
   const clients = program.regions.map((region, i) => `${CLIENTS[i]} in ${region}`).join(', ');
-  const lines = linesOf(program).map((line, i) => `${String(program.steps[i]!.id).padStart(5)}. ${line}`);
+  const lines = linesOf(program).map((line, i) => {
+    const { id, second } = program.steps[i]!;
+    return `${String(id).padStart(5)}. at ${String(second).padStart(4)} s  ${line}`;
+  });
   return [
     `seed ${seed}: ${difference.subject} differs. The clients begin as ${clients}.`,
     ...lines,
+    `  After all faults have ended, at ${program.end} s:`,
     `  before: ${difference.before}`,
     `  now:    ${difference.now}`,
     `  repeat: npm run --silent compare -- --first ${seed} --seeds 1 --previous ${previous} --present ${present}`,

@@ -9,7 +9,7 @@
  *   $options        the options of a write that may set an expiry. `$once` has none for that, and `$debit` more
  *   $own, $write    in a transaction: a form of `sdk` with the same key, and with any. `$whole` are its options
  *
- * Each step moves the date by two seconds, and each ttl is an odd number of seconds. So no write meets an expiry within
+ * Each step is at an even second, and each ttl is an odd number of seconds. So no write meets an expiry within
  * the same second, where a build's speed would decide. For the same reason, no form lets the node draw a random number.
  */
 import type { Database } from '../../src/client/index.js';
@@ -75,7 +75,11 @@ export const KINDS: Readonly<Record<string, Kind>> = {
     read: (db, key) => db.gauge(key).value(),
   },
   register: {
-    sdk: ["register('$key').set($v$options)", "register('$key').increment($n$options)", "register('$key').delete($once)"],
+    sdk: [
+      "register('$key').set($v$options)",
+      "register('$key').increment($n$options)",
+      "register('$key').delete($once)",
+    ],
     redis: [
       'SET $key $word<|| NX| XX| KEEPTTL>',
       'SET $key $word EX $seconds',
@@ -98,8 +102,15 @@ export const KINDS: Readonly<Record<string, Kind>> = {
     read: async (db, key) => (await db.log(key).last(100)).map(({ value }) => value),
   },
   window: {
-    sdk: ["window('$key', WINDOW).add($p$options)", "window('$key', WINDOW).add($p, { at: START })", "window('$key', WINDOW).clear($once)"],
-    read: async (db, key) => (await db.window(key, WINDOW).series(START, START + 6 * 3_600_000, 60_000)).join().replaceAll(/(,0)+/g, (zeros) => `,${zeros.length / 2}×0`),
+    sdk: [
+      "window('$key', WINDOW).add($p$options)",
+      "window('$key', WINDOW).add($p, { at: START })",
+      "window('$key', WINDOW).clear($once)",
+    ],
+    read: async (db, key) =>
+      (await db.window(key, WINDOW).series(START, START + 6 * 3_600_000, 60_000))
+        .join()
+        .replaceAll(/(,0)+/g, (zeros) => `,${zeros.length / 2}×0`),
   },
   flag: {
     sdk: ["flag('$key').enable($options)", "flag('$key').disable($once)"],
@@ -206,5 +217,5 @@ export const EVENTS = {
   kill: ["kill('$region')"],
   restart: ['restart()'],
   failover: ["failOver($who, '$elsewhere')"],
-  time: ['sleep(<6|6|20|60|700>)'],
+  idle: ['outlastGracePeriod()'],
 };

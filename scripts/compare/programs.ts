@@ -8,8 +8,9 @@ import { Random } from '../../src/testing/random.js';
 import { ANY_KIND, CHOICES, EVENTS, FOLDERS, KINDS, TRANSACTIONS } from './operations.js';
 
 export interface Step {
-  /** Stays the same while the program shrinks. */
   readonly id: number;
+  /** Its date, from START. It stays the same while the program shrinks, so keys still expire between the same steps. */
+  readonly second: number;
   readonly code: string;
   /** Otherwise the next step follows before any other region has heard of this one. */
   readonly isAwaited: boolean;
@@ -20,6 +21,8 @@ export interface Step {
 export interface Program {
   readonly regions: readonly string[];
   readonly steps: readonly Step[];
+  /** The date at which the data is read. */
+  readonly end: number;
 }
 
 interface Key {
@@ -30,7 +33,9 @@ interface Key {
 export const REGIONS = ['us', 'eu', 'ap'];
 /** Each begins in the region with the same index. */
 export const CLIENTS = ['ann', 'bob', 'eve'];
-export const STEPS = { min: 30, max: 100 };
+const STEPS = { min: 30, max: 100 };
+export const STEP_SECONDS = 2;
+const PAUSE_SECONDS = [6, 6, 20, 60, 700];
 const RECENT_KEYS = 3;
 
 /** How often each sort of step is drawn, unless it is a favourite. */
@@ -48,6 +53,7 @@ const WEIGHTS = {
   restart: 6,
   failover: 7,
   time: 4,
+  idle: 1,
 };
 type Sort = keyof typeof WEIGHTS;
 
@@ -70,6 +76,7 @@ class Author {
   /** The events that nothing has undone yet. */
   readonly #faults = new Set<string>();
   readonly #places = new Map<string, string>();
+  #second = 0;
   #client = 'ann';
   #forms: string[] = [];
 
@@ -82,7 +89,11 @@ class Author {
     // Most applications use the types at the end, so these are favourites more often.
     const favourites = [...Object.keys(KINDS), 'register', 'map', 'collection', 'counter', 'bounded', 'bounded'];
     this.#kinds = [...Object.keys(KINDS), ...[1, 2].flatMap(() => Array<string>(12).fill(random.pick(favourites)))];
-    this.#percent = { expiry: random.pick([20, 40, 50]), id: random.pick([5, 20, 50]), unawaited: random.pick([5, 30]) };
+    this.#percent = {
+      expiry: random.pick([20, 40, 50]),
+      id: random.pick([5, 20, 50]),
+      unawaited: random.pick([5, 30]),
+    };
   }
 
   write(): Program {
@@ -91,7 +102,7 @@ class Author {
       if (this.#random.chance(60)) this.#client = this.#anyClient();
       this.#addSteps(this.#random.pick(this.#sorts));
     }
-    return { regions: this.#regions, steps: this.#steps.slice(0, length) };
+    return { regions: this.#regions, steps: this.#steps.slice(0, length), end: this.#second + STEP_SECONDS };
   }
 
   #addSteps(sort: Sort): void {
@@ -105,6 +116,7 @@ class Author {
       this.#addEvent(sort);
       this.#addSteps('sdk');
     } else if (sort in EVENTS) this.#addEvent(sort as keyof typeof EVENTS);
+    else if (sort === 'time') this.#second += random.pick(PAUSE_SECONDS);
     else if (sort === 'again') {
       // As when a queue delivers an event twice.
       const { code, forms } = this.#steps.at(-random.between(1, 6)) ?? { code: '', forms: [] };
@@ -130,12 +142,14 @@ class Author {
     const fault = { heal: 'cut', restart: 'kill' }[event as string];
     if (fault !== undefined && !this.#faults.delete(fault)) return;
     if (event === 'cut' && this.#faults.has(event) && (this.#regions.length === 2 || this.#random.chance(70))) return;
+    if (event === 'idle' && this.#random.chance(70)) return;
     this.#faults.add(event);
-    this.#add(this.#fill(this.#random.pick(EVENTS[event])), true);
+    this.#add(this.#fill(this.#random.pick(EVENTS[event])).replace(/('\w+'), \1/, '$1'), true);
   }
 
   #add(code: string, isAwaited: boolean): void {
-    this.#steps.push({ id: this.#steps.length + 1, code, isAwaited, forms: this.#forms });
+    this.#steps.push({ id: this.#steps.length + 1, second: this.#second, code, isAwaited, forms: this.#forms });
+    if (isAwaited) this.#second += STEP_SECONDS;
   }
 
   /** Usually another region than the client's last one. */
@@ -193,8 +207,10 @@ class Author {
     const random = this.#random;
     const sometimes = (percent: number, option: string): string[] => (random.chance(percent) ? [option] : []);
     const expiry = (): string[] => sometimes(this.#percent.expiry, '$expiry');
-    const once = (): string[] => (isInTransaction ? [] : [...sometimes(this.#percent.id, "id: '$id'"), ...sometimes(2, 'durable: 1')]);
-    const rights = (): string[] => (isInTransaction ? [] : [...sometimes(70, 'timeoutMs: 400'), ...sometimes(30, 'failFast: true')]);
+    const once = (): string[] =>
+      isInTransaction ? [] : [...sometimes(this.#percent.id, "id: '$id'"), ...sometimes(2, 'durable: 1')];
+    const rights = (): string[] =>
+      isInTransaction ? [] : [...sometimes(70, 'timeoutMs: 400'), ...sometimes(30, 'failFast: true')];
     const options = (all: readonly string[]): string => (all.length === 0 ? '' : this.#fill(`, { ${all.join(', ')} }`));
     const parts: Readonly<Record<string, () => string>> = {
       key: () => `${key!.folder}.${KINDS[key!.kind]!.name ?? key!.kind}`,
@@ -207,7 +223,8 @@ class Author {
       debit: () => options([...sometimes(this.#percent.expiry / 4, '$expiry'), ...once(), ...rights()]),
       whole: () => options([...once(), ...rights()]),
       own: () => this.#write(['sdk'], key!, true),
-      write: () => this.#write(['sdk'], random.chance(50) ? this.#key() : { folder: 'a', kind: random.pick(this.#kinds) }, true),
+      write: () =>
+        this.#write(['sdk'], random.chance(50) ? this.#key() : { folder: 'a', kind: random.pick(this.#kinds) }, true),
     };
     return form
       .replaceAll(/<([^<>]*)>/g, (_, choices: string) => random.pick(choices.split('|')))

@@ -7,7 +7,7 @@
 import { inspect } from 'node:util';
 import { compileFunction } from 'node:vm';
 import type { Database } from '../../src/client/index.js';
-import { KINDS } from './operations.js';
+import { KINDS, START } from './operations.js';
 import type { Program, Step } from './programs.js';
 import { forgetPorts } from './virtual-network.js';
 import { alignTo, endsWithin, pass, seedChance, setDate } from './virtual-time.js';
@@ -29,7 +29,6 @@ interface Notes {
   readonly stages: Map<number, string>;
 }
 
-const STEP_DATE_MS = 2000;
 const UNAWAITED_MS = 4;
 const REST_MS = 4 * ONE_WAY_MS;
 /** The period of an idle node. */
@@ -40,7 +39,7 @@ export const ABSENT = 'absent';
 
 let runs = 0;
 
-export async function run(build: Build, { regions, steps }: Program): Promise<Outcome> {
+export async function run(build: Build, { regions, steps, end }: Program): Promise<Outcome> {
   const notes: Notes = { refusals: new Map(), stages: new Map() };
   await alignTo(RUN_MS);
   forgetPorts();
@@ -50,9 +49,10 @@ export async function run(build: Build, { regions, steps }: Program): Promise<Ou
   const world = await World.start(build, regions);
   const play = async (): Promise<Map<string, string>> => {
     await takeSteps(world, steps, notes);
+    moveDate(world, end);
     await world.heal();
     await world.restart();
-    await pass(steps.some(({ code }) => /gauge\(|presence\(/.test(code)) ? LONG_MS : 10 * REST_MS);
+    await pass(steps.some(({ code }) => /gauge\(|presence\(/.test(code)) ? LONG_MS : 5 * REST_MS);
     await world.cluster.converged();
     return merged(regions, await Promise.all(regions.map((region) => dataOf(world.cluster.client(region)))));
   };
@@ -72,24 +72,26 @@ async function takeSteps(world: World, steps: readonly Step[], { refusals, stage
   const [names, values] = [Object.keys(scope), Object.values(scope)];
   const pending: Promise<unknown>[] = [];
   const rest = async (): Promise<void> => {
-    const count = pending.length;
     if (!(await endsWithin(ANSWER_MS, Promise.all(pending.splice(0))))) throw new Error('a call gets no answer');
     await pass(REST_MS);
     await alignTo(TICK_MS);
-    cluster.clock.advance(STEP_DATE_MS - count);
   };
-  await alignTo(1000);
-  for (const [i, { id, code, isAwaited, forms }] of steps.entries()) {
+  await alignTo(TICK_MS);
+  for (const [i, { id, second, code, isAwaited, forms }] of steps.entries()) {
     seedChance(id);
     const call = async (): Promise<unknown> => compileFunction(`return ${code}`, names)(...values);
     const refused = (error: { code?: string }): unknown => refusals.set(id, error.code ?? String(error));
-    // A millisecond orders the writes that are not awaited.
-    cluster.clock.advance(1);
+    moveDate(world, pending.length === 0 ? second : 0);
     pending.push(forms.length === 0 ? call() : call().catch(refused));
     await (isAwaited ? rest() : pass(UNAWAITED_MS));
     if (code === 'heal()') stages.set(i + 1, [...(await dataOf(cluster.client(cluster.running[0]!)))].sort().join());
   }
-  await rest();
+  if (pending.length > 0) await rest();
+}
+
+/** At least by a millisecond, which orders the writes that are not awaited. */
+function moveDate({ cluster: { clock } }: World, second: number): void {
+  clock.advance(Math.max(1, START + 1000 * second - clock.now()));
 }
 
 async function dataOf(db: Database): Promise<Map<string, string>> {
@@ -100,7 +102,10 @@ async function dataOf(db: Database): Promise<Map<string, string>> {
     const value = await KINDS[type]?.read?.(db, key);
     const shown = inspect(value, { depth: 9, sorted: true, breakLength: Infinity, compact: true });
     data.set(`the value of ${key}`, `${type} ${shown}`);
-    data.set(`the expiry of ${key}`, ttl === undefined || ttl === Infinity ? 'never' : `in ${Math.round(ttl / 1000)} s`);
+    data.set(
+      `the expiry of ${key}`,
+      ttl === undefined || ttl === Infinity ? 'never' : `in ${Math.round(ttl / 1000)} s`,
+    );
   };
   await Promise.all((await db.keys('')).map(read));
   return data;

@@ -5,6 +5,9 @@ import { CLIENTS, type Program, REGIONS, type Step } from './programs.js';
 const PARTS =
   /\b(?:ttl|expireAt|id|durable|timeoutMs|failFast): [^,}]+,? ?|tx\.[^;]+; |\?ttl=\d+|(?<=; )[A-Z][^;']+; /g;
 
+/** Few differences need these, and it takes one run to remove them all. */
+const GROUPS = [/^(kill|restart|outlast)/, /^(failOver|loseAnswers)/, /^heal/];
+
 /** In the result, each step and each such part is needed. @param hint a word in the steps that probably matter */
 export async function shrink(
   program: Program,
@@ -13,12 +16,14 @@ export async function shrink(
 ): Promise<Program> {
   let best = program;
   const attempt = async (steps: readonly Step[], regions = best.regions): Promise<boolean> => {
-    const isBetter = await differs({ regions, steps });
-    if (isBetter) best = { regions, steps };
+    const next = { ...best, regions, steps };
+    const isBetter = await differs(next);
+    if (isBetter) best = next;
     return isBetter;
   };
   await attempt(best.steps.filter(({ code, forms }) => forms.length === 0 || code.includes(hint)));
-  for (let before: Program | undefined; before !== best; ) {
+  for (const group of GROUPS) await attempt(best.steps.filter(({ code }) => !group.test(code)));
+  for (let before: Program | undefined; before !== best;) {
     let size = before === undefined ? Math.ceil(best.steps.length / 3) : 1;
     before = best;
     for (; size > 0; size >>= 1)
@@ -51,7 +56,7 @@ function plainerThan(step: Step): Step[] {
   return [
     ...(step.isAwaited ? [] : [{ ...step, isAwaited: true }]),
     ...[...shorter, ...unwrapped]
-      .filter((one) => one !== code && !one.includes('=> )'))
+      .filter((one) => one !== code && !/=> (\)|\{ \})|MULTI; (MG.ONCE \w+; )?EXEC/.test(one))
       .map((one) => ({ ...step, code: one })),
   ];
 }

@@ -5,7 +5,7 @@
  * hide, at the same key. So the program then runs again without the write that has caused it, until none is left.
  */
 import type { IntendedDifference } from '../../test/release/intended-differences.js';
-import { linesOf, type Program } from './programs.js';
+import { linesOf, type Program, STEP_SECONDS } from './programs.js';
 import { ABSENT, type Outcome, run } from './run.js';
 import { shrink } from './shrink.js';
 import type { Build } from './world.js';
@@ -48,7 +48,8 @@ export async function judge(
   const differing = async (program: Program): Promise<Program> => {
     const [before, now] = await outcomesOf(program);
     for (const [length, data] of now.stages) {
-      const beginning = { ...program, steps: program.steps.slice(0, length) };
+      const steps = program.steps.slice(0, length);
+      const beginning = { ...program, steps, end: steps.at(-1)!.second + STEP_SECONDS };
       if (data !== before.stages.get(length) && (await compare(beginning)).length > 0) return beginning;
     }
     return program;
@@ -56,7 +57,7 @@ export async function judge(
   const [, { refusals }] = await outcomesOf(whole);
   const accepted = whole.steps.flatMap(({ id, forms }) => (refusals.has(id) ? [] : forms));
   const rows = new Set<number>();
-  for (let program = whole; ; ) {
+  for (let program = whole; ;) {
     const part = await differing(program);
     const differences = await compare(part);
     if (differences.length === 0) return { failure: undefined, rows: [...rows], accepted };
@@ -64,7 +65,8 @@ export async function judge(
     for (const { subject } of differences) {
       const find = async (one: Program): Promise<Difference | undefined> =>
         (await compare(one)).find((other) => other.subject === subject);
-      const key = / of (\S+?)(:1)?$/.exec(subject)?.[1] ?? '';
+      const step = part.steps.find(({ id }) => subject === `step ${id}`);
+      const key = (step === undefined ? / of ([^:]+)/.exec(subject) : /'\w+(\.\w+)/.exec(step.code))?.[1] ?? '';
       const shrunk = await shrink(part, key, async (one) => (await find(one)) !== undefined);
       const failure = { program: shrunk, difference: (await find(shrunk))! };
       const row = table.findIndex((one) => matches(one, failure));

@@ -83,10 +83,7 @@ export class World {
       restart: () => this.restart(),
       failOver: (db: sdk.Database, region: string) => this.#failOver(db, region),
       loseAnswers: (db: sdk.Database) => this.#loseAnswers(db),
-      sleep: (seconds: number) => {
-        this.cluster.clock.advance(seconds * 1000);
-        return pass(seconds < 600 ? 0 : LONG_MS);
-      },
+      outlastGracePeriod: () => pass(LONG_MS),
     };
   }
 
@@ -121,7 +118,6 @@ export class World {
 
   #cut(region: string, only: string | undefined): void {
     const others = this.#regions.filter((other) => other !== region && (only ?? other) === other);
-    if (others.length === 0) return this.#cut(region, undefined);
     for (const other of others) this.#cuts.add(`${region} ${other}`).add(`${other} ${region}`);
     this.cluster.cut(region, others);
   }
