@@ -130,7 +130,8 @@ class Author {
       this.#add(this.#fill(random.pick(EVENTS.failover)), true);
     } else if (sort === 'burst') {
       // The same call for the key in each folder. The further keys of a transaction are thus shared.
-      const key = this.#key();
+      // Only debits wait for other regions, so the order of calls matters most beside them.
+      const key = random.chance(40) ? { folder: 'a', kind: 'bounded' } : this.#key();
       const code = this.#call(random.pick(['sdk', 'transaction', 'transaction']), key);
       for (const folder of FOLDERS) {
         this.#add(code.replace(`'${key.folder}.`, `'${folder}.`), folder === FOLDERS.at(-1));
