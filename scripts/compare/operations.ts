@@ -54,7 +54,7 @@ async function readMap(db: Database, key: string): Promise<unknown> {
   return Promise.all(
     entries.map(async ([field, value]) => {
       const ttl = (await map.ttl(field)) ?? Infinity;
-      const shown = Array.isArray(value) ? value.toSorted() : value;
+      const shown = Array.isArray(value) ? value.map(String).sort() : value;
       return ttl === Infinity ? [field, shown] : [field, shown, `${Math.round(ttl / 1000)} s`];
     }),
   );

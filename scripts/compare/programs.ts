@@ -78,7 +78,8 @@ class Author {
   readonly #places = new Map<string, string>();
   #second = 0;
   #client = 'ann';
-  #forms: string[] = [];
+  /** Those of the step that is being drawn. */
+  readonly #forms: string[] = [];
 
   constructor(random: Random) {
     this.#random = random;
@@ -108,11 +109,9 @@ class Author {
   #addSteps(sort: Sort): void {
     const random = this.#random;
     const isAwaited = !random.chance(this.#percent.unawaited);
-    this.#forms = [];
     // A failover matters most between two writes of its client.
     if (sort === 'failover') {
       this.#addSteps('sdk');
-      this.#forms = [];
       this.#addEvent(sort);
       this.#addSteps('sdk');
     } else if (sort in EVENTS) this.#addEvent(sort as keyof typeof EVENTS);
@@ -120,22 +119,19 @@ class Author {
     else if (sort === 'again') {
       // As when a queue delivers an event twice.
       const { code, forms } = this.#steps.at(-random.between(1, 6)) ?? { code: '', forms: [] };
-      this.#forms = [...forms];
-      if (forms.length > 0) this.#add(code.replace(/^(ann|bob|eve)/, this.#anyClient()), isAwaited);
+      if (forms.length > 0) this.#add(code.replace(/^(ann|bob|eve)/, this.#anyClient()), isAwaited, forms);
     } else if (sort === 'lostAnswer') {
       this.#add(`loseAnswers(${this.#client})`, true);
-      this.#forms = [];
       this.#add(this.#call(random.pick(['sdk', 'sdk', 'transaction']), this.#key()), false);
-      this.#forms = [];
       this.#add(this.#fill(random.pick(EVENTS.failover)), true);
     } else if (sort === 'burst') {
       // The same call for the key in each folder. The further keys of a transaction are thus shared.
       // Only debits wait for other regions, so the order of calls matters most beside them.
       const key = random.chance(40) ? { folder: 'a', kind: 'bounded' } : this.#key();
       const code = this.#call(random.pick(['sdk', 'transaction', 'transaction']), key);
-      for (const folder of FOLDERS) {
-        this.#add(code.replace(`'${key.folder}.`, `'${folder}.`), folder === FOLDERS.at(-1));
-      }
+      const forms = this.#forms.splice(0);
+      for (const folder of FOLDERS)
+        this.#add(code.replace(`'${key.folder}.`, `'${folder}.`), folder === FOLDERS.at(-1), forms);
     } else this.#add(this.#call(sort, this.#key()), isAwaited);
   }
 
@@ -148,8 +144,8 @@ class Author {
     this.#add(this.#fill(this.#random.pick(EVENTS[event])).replace(/('\w+'), \1/, '$1'), true);
   }
 
-  #add(code: string, isAwaited: boolean): void {
-    this.#steps.push({ id: this.#steps.length + 1, second: this.#second, code, isAwaited, forms: this.#forms });
+  #add(code: string, isAwaited: boolean, forms: readonly string[] = this.#forms.splice(0)): void {
+    this.#steps.push({ id: this.#steps.length + 1, second: this.#second, code, isAwaited, forms });
     if (isAwaited) this.#second += STEP_SECONDS;
   }
 

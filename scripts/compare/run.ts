@@ -10,7 +10,7 @@ import type { Database } from '../../src/client/index.js';
 import { KINDS, START } from './operations.js';
 import type { Program, Step } from './programs.js';
 import { forgetPorts } from './virtual-network.js';
-import { alignTo, endsWithin, pass, seedChance, setDate } from './virtual-time.js';
+import { alignTo, pass, seedChance, setDate, within } from './virtual-time.js';
 import { type Build, LONG_MS, ONE_WAY_MS, World } from './world.js';
 
 export interface Outcome {
@@ -35,6 +35,7 @@ const REST_MS = 4 * ONE_WAY_MS;
 const TICK_MS = 100;
 const ANSWER_MS = 120_000;
 const RUN_MS = 3_600_000;
+const WHOLE = { depth: 9, sorted: true, breakLength: Infinity, compact: true, maxArrayLength: null };
 export const ABSENT = 'absent';
 
 let runs = 0;
@@ -46,7 +47,7 @@ export async function run(build: Build, { regions, steps, end }: Program): Promi
   seedChance(0);
   // The incarnations of a process are its dates, and never decrease. The cluster's clock is independent of them.
   setDate(1e12 + 1000 * runs++);
-  const world = await World.start(build, regions);
+  const world = await within(ANSWER_MS, 'the start', World.start(build, regions));
   const play = async (): Promise<Map<string, string>> => {
     await takeSteps(world, steps, notes);
     moveDate(world, end);
@@ -57,13 +58,11 @@ export async function run(build: Build, { regions, steps, end }: Program): Promi
     return merged(regions, await Promise.all(regions.map((region) => dataOf(world.cluster.client(region)))));
   };
   try {
-    const playing = play();
-    if (!(await endsWithin(RUN_MS, playing))) throw new Error('the program does not end');
-    return { data: await playing, ...notes, fault: undefined };
+    return { data: await within(RUN_MS, 'the program', play()), ...notes, fault: undefined };
   } catch (error) {
     return { data: new Map(), ...notes, fault: String(error) };
   } finally {
-    await world.close();
+    await within(ANSWER_MS, 'closing', world.close());
   }
 }
 
@@ -72,7 +71,7 @@ async function takeSteps(world: World, steps: readonly Step[], { refusals, stage
   const [names, values] = [Object.keys(scope), Object.values(scope)];
   const pending: Promise<unknown>[] = [];
   const rest = async (): Promise<void> => {
-    if (!(await endsWithin(ANSWER_MS, Promise.all(pending.splice(0))))) throw new Error('a call gets no answer');
+    await within(ANSWER_MS, 'a call', Promise.all(pending.splice(0)));
     await pass(REST_MS);
     await alignTo(TICK_MS);
   };
@@ -80,11 +79,11 @@ async function takeSteps(world: World, steps: readonly Step[], { refusals, stage
   for (const [i, { id, second, code, isAwaited, forms }] of steps.entries()) {
     seedChance(id);
     const call = async (): Promise<unknown> => compileFunction(`return ${code}`, names)(...values);
-    const refused = (error: { code?: string }): unknown => refusals.set(id, error.code ?? String(error));
+    const refused = (error: Error & { code?: string }): unknown => refusals.set(id, error.code ?? String(error));
     moveDate(world, pending.length === 0 ? second : 0);
     pending.push(forms.length === 0 ? call() : call().catch(refused));
     await (isAwaited ? rest() : pass(UNAWAITED_MS));
-    if (code === 'heal()') stages.set(i + 1, [...(await dataOf(cluster.client(cluster.running[0]!)))].sort().join());
+    if (code === 'heal()') stages.set(i + 1, inspect(await dataOf(cluster.client(cluster.running[0]!)), WHOLE));
   }
   if (pending.length > 0) await rest();
 }
@@ -100,7 +99,7 @@ async function dataOf(db: Database): Promise<Map<string, string>> {
     const [settings, ttl] = await Promise.all([db.settings(key), db.ttl(key)]);
     const type = settings?.type ?? 'no type';
     const value = await KINDS[type]?.read?.(db, key);
-    const shown = inspect(value, { depth: 9, sorted: true, breakLength: Infinity, compact: true });
+    const shown = inspect(value, WHOLE);
     data.set(`the value of ${key}`, `${type} ${shown}`);
     data.set(
       `the expiry of ${key}`,

@@ -15,7 +15,7 @@ export function replaceMemory(): void {
   process.memoryUsage.rss = () => PROCESS_BYTES;
   const { readFileSync } = fs;
   Object.assign(fs, {
-    readFileSync: (path: string, options: never) =>
+    readFileSync: (path: fs.PathOrFileDescriptor, options: never) =>
       String(path).startsWith('/sys/fs/cgroup/') ? 'max' : readFileSync(path, options),
   });
   syncBuiltinESMExports();

@@ -87,11 +87,11 @@ export function alignTo(ms: number): Promise<void> {
   return pass(ms - (now % ms));
 }
 
-/** Whether the work has ended within the time. Errors: those of the work. */
-export function endsWithin(ms: number, work: Promise<unknown>): Promise<boolean> {
+/** Without a limit, virtual time would run for ever if the work hangs. */
+export function within<T>(ms: number, name: string, work: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
-    const timer = new Timer(ms, () => resolve(false));
-    void work.then(() => resolve(true), reject).finally(() => timer.clear());
+    const timer = new Timer(ms, () => reject(new Error(`${name} does not end`)));
+    void work.then(resolve, reject).finally(() => timer.clear());
   });
 }
 

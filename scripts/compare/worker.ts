@@ -10,8 +10,6 @@ import { loadBuild } from './world.js';
 replaceTimeAndChance();
 replaceNetwork();
 replaceMemory();
-// A network partition makes an error of each attempt to connect.
-Error.stackTraceLimit = 0;
 
 async function work({ previous, present, seeds, table }: Order): Promise<void> {
   const builds = [loadBuild(previous), loadBuild(present)] as const;

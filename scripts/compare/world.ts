@@ -9,6 +9,7 @@ import { type IncomingMessage, request } from 'node:http';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import type * as yjs from 'yjs';
 import type * as sdk from '../../src/client/index.js';
 import type * as testing from '../../src/testing/index.js';
 import { type Reply, replyAt, requestOf } from '../../test/node/frontends/redis/resp.js';
@@ -148,7 +149,7 @@ export class World {
 
 /** The update of a Yjs document in which somebody has typed a letter. */
 function typed(letter: string): Uint8Array {
-  const Y = require('yjs') as typeof import('yjs');
+  const Y = require('yjs') as typeof yjs;
   const doc = Object.assign(new Y.Doc(), { clientID: letter.charCodeAt(0) });
   doc.getText('body').insert(0, letter);
   return Y.encodeStateAsUpdate(doc);
