@@ -37,19 +37,22 @@ async function aBuildWith(edit) {
   return folder;
 }
 
-/** The seed of a program that ends with one of these steps, at a key that no earlier step has used. */
-function seedEndingWith(pattern) {
+/** A short program without a crash in which only one step names a certain counter, and increments it. */
+function aLoneIncrement() {
   for (let seed = 1; ; seed++) {
     const lines = linesOf(programOf(seed));
-    const key = pattern.exec(lines.at(-1))?.[1];
-    if (key !== undefined && lines.length < 45 && !lines.slice(0, -1).some((line) => line.includes(key))) return seed;
+    if (lines.length > 50 || lines.some((line) => line.includes('kill'))) continue;
+    for (const line of lines) {
+      const key = /^await \w+\.counter\('([abc]\.counter)'\)\.increment\(\d\)/.exec(line)?.[1];
+      if (key !== undefined && lines.filter((other) => other.includes(key)).length === 1) return { seed, key };
+    }
   }
 }
 
-const CALL = /^await \w+\.counter\('(\w+\.counter)'\)\.increment\(5, \{ ttl: '601s' \}\)/;
+const { seed, key } = aLoneIncrement();
 const withIncrement = (code) =>
   aBuildWith(`const counter = db.counter.bind(db);
-    db.counter = (key) => Object.assign(counter(key), { increment: (n, options) => ${code} })`);
+    db.counter = (key) => key === '${key}' ? { increment: () => ${code} } : counter(key)`);
 
 it('has writes and a reader for each built-in type', () => {
   const lacks = (type) => {
@@ -77,14 +80,11 @@ it('finds no difference between a build and itself', PATIENT, async () => {
 });
 
 it('shrinks a write that only the present build refuses, and tells it as a story', PATIENT, async () => {
-  const refusing = await withIncrement(
-    "options?.ttl === '601s' ? Promise.reject({ code: 'BUSY' }) : counter(key).increment(n, options)",
-  );
-  const seed = seedEndingWith(CALL);
-  const { stories } = await compare({ present: refusing, seeds: [seed] });
+  const present = await withIncrement("Promise.reject({ code: 'BUSY' })");
+  const { stories } = await compare({ present, seeds: [seed] });
   expect(stories[0].split('\n')).toEqual([
     expect.stringMatching(`^seed ${seed}: step \\d+ differs`),
-    expect.stringMatching(/ s {2}await \w+\.counter\('\w+\.counter'\)\.increment\(-?\d, \{ ttl: '601s' \}\)$/),
+    expect.stringContaining(`.counter('${key}').increment(`),
     expect.stringContaining('After all faults have ended'),
     '  before: accepted',
     '  now:    BUSY',
@@ -92,16 +92,13 @@ it('shrinks a write that only the present build refuses, and tells it as a story
   ]);
 });
 
-it('excuses only the difference that a row describes', PATIENT, async () => {
-  const present = await withIncrement(
-    "counter(key).increment(options?.ttl === '601s' ? 99 : n, options?.ttl === '601s' ? {} : options)",
-  );
-  const order = { present, seeds: [seedEndingWith(CALL)] };
-  const value = { what: 'value', needs: [/ttl: '601s'/], before: /counter/, now: /counter 99/ };
-  const expiry = { what: 'expiry', needs: [/ttl: '601s'/], before: /^in /, now: /never/ };
-  const whatFails = async (table) =>
-    (await compare({ ...order, table })).failures.map(({ difference }) => difference.what);
-  expect(await whatFails([expiry])).toEqual(['value']);
-  expect(await whatFails([value, { ...expiry, needs: [/failOver/] }])).toEqual(['expiry']);
-  expect(await compare({ ...order, table: [value, expiry] })).toMatchObject({ stories: [], rows: [0, 1] });
+it('excuses only the differences that its rows describe', PATIENT, async () => {
+  const present = await withIncrement("counter(key).increment(99, { ttl: '1d' })");
+  const value = { what: 'value', needs: [/increment/], before: /^counter \d$/, now: /^counter 99$/ };
+  const expiry = { what: 'expiry', needs: [/increment/], before: /^never$/, now: /^in \d+ s$/ };
+  const withRows = (...table) => compare({ present, seeds: [seed], table });
+  const whatFails = async (...table) => (await withRows(...table)).failures.map(({ difference }) => difference.what);
+  expect(await whatFails(expiry)).toEqual(['value']);
+  expect(await whatFails(value, { ...expiry, needs: [/failOver/] })).toEqual(['expiry']);
+  expect(await withRows(value, expiry)).toMatchObject({ stories: [], rows: [1, 0] });
 });
