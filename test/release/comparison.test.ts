@@ -52,7 +52,8 @@ function aLoneIncrement() {
 const { seed, key } = aLoneIncrement();
 const withIncrement = (code) =>
   aBuildWith(`const counter = db.counter.bind(db);
-    db.counter = (key) => key === '${key}' ? { increment: () => ${code} } : counter(key)`);
+    const value = (key) => (key === '${key}' ? { increment: () => ${code} } : counter(key));
+    Object.defineProperty(db, 'counter', { value })`);
 
 it('has writes and a reader for each built-in type', () => {
   const lacks = (type) => {
