@@ -80,6 +80,10 @@ function play(lab: Lab): Record<string, string> {
   send(/* isResent */ true);
   noteSession('session in doubt', eu);
   stores[0].counter('deposits').take();
+  // Duplicates in opposite orders leave a record of their twins.
+  for (const [i, store] of stores.entries())
+    for (const id of i === 0 ? ['busy', 'free'] : ['free', 'busy'])
+      store.transaction((tx) => tx.register('line').set(id), { id });
   stores[0].counter('minutes').increment();
   stores[0].numbers.add('minutes', undefined, FIXED_ONE, FIXED_ONE / 2n);
   run(100);

@@ -17,11 +17,11 @@ it('has bytes for each kind', () => {
 });
 
 it('writes the bytes of this release', () => {
-  expect(allRecords(8)).toEqual(GOLDEN['0.9']);
+  expect(allRecords(8)).toEqual({ ...GOLDEN['0.9'], ...GOLDEN['0.10'] });
 });
 
 it('beside release 0.8, writes its bytes, with further fields at the end of an execution', () => {
-  expect(allRecords(7)).toEqual({ ...GOLDEN['0.8'], ...GOLDEN['0.9 beside 0.8'] });
+  expect(allRecords(7)).toEqual({ ...GOLDEN['0.8'], ...GOLDEN['0.9 beside 0.8'], ...GOLDEN['0.10 beside 0.8'] });
 });
 
 describe.each([
