@@ -130,7 +130,12 @@ it.each([
   ['a document', ['us: a document for seconds'], ['a document', 'a document for minutes']],
 ])('the earlier life of %s has no effect', (type, life, writes) => {
   const deleted = type === 'a document' ? [] : [[...life, 'meet', 'us: DEL', 'eu: DEL'], life.concat('us: DEL')];
-  const histories = [...historiesOf(writes, 3), ...historiesOf(writes, extent(1, 4))];
+  // The first step of a node is a creation, because anything else does nothing.
+  const begins = (steps: string[], node: string) =>
+    /EXPIRE|PERSIST|DEL/.exec(steps.find((step) => step.startsWith(node))!) === null;
+  const histories = [...historiesOf(writes, 3), ...historiesOf(writes, extent(2, 4))].filter(
+    (steps) => isAtBoth(steps) && begins(steps, 'us') && begins(steps, 'eu'),
+  );
   const pairs = [[...life, 'meet', 'seconds pass'], ...deleted].flatMap((start) =>
     histories.map((steps) => [start.concat(steps), steps] as const),
   );
@@ -141,4 +146,10 @@ it.each(['HSET', 'INCR', 'APPEND'])('a renewal of a deleted key does not end wha
   const steps = [`us: ${write}`, 'us: EXPIRE in hours', 'meet', 'us: DEL', `us: ${write}`, 'eu: EXPIRE in minutes'];
   expect(expiryAfter(steps)).toBe('never');
   expect(expiryAfter([...steps, 'meet', `eu: ${write}`])).toBe('never');
+  if (write !== 'APPEND') expect(expiryAfter(steps.toSpliced(-1, 0, `eu: ${write}`))).toBe('never');
+});
+
+it.each(['HSET', 'INCR'])('what %s creates does not end at a time that had passed in another region', (write) => {
+  const life = [`us: ${write}`, 'us: EXPIRE in seconds'];
+  expect(expiryAfter([...life, 'meet', 'seconds pass', ...life, 'seconds pass', `eu: ${write}`])).toBe('never');
 });

@@ -22,5 +22,73 @@ export interface IntendedDifference {
   readonly now: RegExp;
 }
 
+const [NEVER, TIMED, ABSENT, PRESENT] = [/^never$/, /^in \d+ s$/, /^absent$/, /^(?!absent$)/];
+/** Keys under `tmp.` have a default ttl. */
+const SETS_EXPIRY = /ttl|expire|EXPIRE| EX |tmp\./;
+const EDITS_REGISTER =
+  /register'\)\.increment|registers\/.*increment|(INCRBY|INCRBYFLOAT|APPEND) \w+\.register|KEEPTTL/;
+const REMOVES = /delete|DEL|clear|reset|take|disable|remove|trim|REM|POP|TRIM/;
+const IS_NOT_AWAITED = /^(?!await )\w+\./;
+
 /** Where the programs of `npm run compare` end otherwise than on the previous release, on purpose. */
-export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [];
+export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
+  {
+    issue: 'BP',
+    corrects: 'an edit of a register defeated a concurrent expiry',
+    what: 'expiry',
+    needs: [EDITS_REGISTER, SETS_EXPIRY],
+    before: /./,
+    now: /./,
+  },
+  {
+    issue: 'BP',
+    corrects: 'the same, where one of the two times has passed',
+    what: 'value',
+    needs: [EDITS_REGISTER, SETS_EXPIRY],
+    before: PRESENT,
+    now: ABSENT,
+  },
+  {
+    issue: 'BP',
+    corrects: 'the remains of an earlier key defeated the expiry of a concurrent creation',
+    what: 'expiry',
+    needs: [SETS_EXPIRY],
+    without: /\.register/,
+    before: NEVER,
+    now: TIMED,
+  },
+  {
+    issue: 'BP',
+    corrects: 'a key got the expiry of a deleted one',
+    what: 'expiry',
+    needs: [SETS_EXPIRY, REMOVES],
+    without: /\.register/,
+    before: TIMED,
+    now: NEVER,
+  },
+  {
+    issue: 'BP',
+    corrects: 'a key ended at the time of a deleted one',
+    what: 'value',
+    needs: [SETS_EXPIRY, REMOVES],
+    before: ABSENT,
+    now: PRESENT,
+  },
+  {
+    issue: 'BP',
+    corrects: 'a covered debit was refused behind another write',
+    what: 'value',
+    needs: [IS_NOT_AWAITED, /decrement.*timeoutMs/],
+    without: /cut|kill|failOver/,
+    before: /./,
+    now: /./,
+  },
+  {
+    issue: 'BP',
+    corrects: 'a covered debit was refused behind another write, which left its amount to a later one',
+    what: 'refusal',
+    needs: [IS_NOT_AWAITED, /decrement.*timeoutMs/],
+    before: /^accepted$/,
+    now: /^INSUFFICIENT_RIGHTS$/,
+  },
+];

@@ -9,8 +9,8 @@
  *   a survivor      `us` deletes a limiter that ends at 12:00, while `eu` counts a request. `eu` *restores* 12:00.
  *   a failover      A client deletes a key at `us`, and writes to it at `eu`, which lacks the deletion. That write began a new
  *                   life, so `eu` writes the mark instead. It also replaces its restored time if it hears of the move later.
- *   two creations   Both regions create the key, and `eu` gives it a time, which the mark of `us` hides. `eu` sets it again.
- *                   A mere renewal of the deleted key has left no writes, and stays hidden.
+ *   two creations   Both regions create the key, and `eu` gives it a time, which the mark of `us` hides. `eu` sets it again,
+ *                   unless it has passed. A renewal of the key that `us` has removed stays hidden.
  *
  * The node of a kept time, or its heir, clears it once no concurrent write can arrive. A survivor may be a duplicate, which a
  * repair removes at any later time (ids/repairs/). Its restored time is then kept again, for writes that are on their way.
@@ -52,16 +52,25 @@ type HasMovedOn = (write: Dot) => boolean;
 export class KeptExpiries {
   readonly #access: Access;
   /** The keys that a kept time or a mark has just left without their expiry, and the writes that had arrived before. */
-  readonly #stripped = new Map<string, VersionVector>();
+  readonly #stripped = new Map<string, { readonly arrived: VersionVector; readonly wasNew: boolean }>();
+  /** By expiry cell, oldest first: the dot with which this node has given a key its first time, while a member may lack that. */
+  readonly #newlyTimed = new Map<number, number>();
   /** The keys whose expiry this node has restored, while a member may lack their deletion. */
   readonly #restored = new Map<string, Dot>();
   #nextSweepAt = Number.NEGATIVE_INFINITY;
 
   constructor(access: Access) {
     this.#access = access;
-    const { cells, expiryIndex, vv } = access.replica;
+    const { replica } = access;
+    const { cells, expiryIndex, slots, vv } = replica;
     expiryIndex.onStripped = (cell) => {
-      if (this.#hasSurvivor(cell)) this.#stripped.set(cells.name(cell), vv.clone());
+      const wasNew = this.#newlyTimed.has(cell);
+      if (this.#hasSurvivor(cell)) this.#stripped.set(cells.name(cell), { arrived: vv.clone(), wasNew });
+    };
+    expiryIndex.onTimed = (cell) => {
+      const slot = latestSlot(slots, cells.head(cell));
+      this.#newlyTimed.delete(cell);
+      if (slots.actor(slot) === replica.self && !isRestored(slots, slot)) this.#newlyTimed.set(cell, slots.dot(slot));
     };
   }
 
@@ -76,15 +85,18 @@ export class KeptExpiries {
   /** Call it in each step in which no large frame is being merged. @param now of a monotonic clock */
   run(now: number): void {
     const { ids, replica } = this.#access;
-    const isSweep = now >= this.#nextSweepAt && replica.expiryIndex.kept.size + this.#restored.size > 0;
+    const isSweep =
+      now >= this.#nextSweepAt && replica.expiryIndex.kept.size + this.#restored.size + this.#newlyTimed.size > 0;
     if ((!isSweep && this.#stripped.size === 0) || !mayWriteInBackground(replica, this.#access, 'joined')) return;
     let test: HasMovedOn | undefined;
     const hasMovedOn: HasMovedOn = (write) => (test ??= ids?.order.testOfMovedClients())?.(write) === true;
-    for (const [key, arrived] of takeSome(this.#stripped)) this.#giveBack(key, arrived, hasMovedOn);
+    for (const [key, { arrived, wasNew }] of takeSome(this.#stripped))
+      this.#giveBack(key, wasNew ? arrived : undefined, hasMovedOn);
     let hasBacklog = false;
     if (isSweep) {
       const isSettled = this.#testOfSettled();
       const sizeBefore = this.#restored.size;
+      this.#forgetSettledTimes();
       for (const [key, deletion] of takeSome(this.#restored)) this.#review(key, deletion, isSettled, hasMovedOn);
       hasBacklog = this.#sweep(isSettled) || sizeBefore - this.#restored.size > KEYS_PER_STEP / 2;
       this.#nextSweepAt = hasBacklog ? now : now + SWEEP_MS;
@@ -104,7 +116,17 @@ export class KeptExpiries {
 
   // Giving an expiry back.
 
-  #giveBack(key: string, arrived: VersionVector, hasMovedOn: HasMovedOn): void {
+  #forgetSettledTimes(): void {
+    const { cluster, self, vv } = this.#access.replica;
+    const settled = cluster.settled(vv).get(self);
+    for (const [cell, dot] of this.#newlyTimed) {
+      if (dot > settled) return;
+      this.#newlyTimed.delete(cell);
+    }
+  }
+
+  /** @param arrived the writes before the loss of the expiry, if this node had just given the key its first one */
+  #giveBack(key: string, arrived: VersionVector | undefined, hasMovedOn: HasMovedOn): void {
     const { cells, slots } = this.#access.replica;
     const cell = this.#access.expiryCell(key);
     const latest = latestSlot(slots, cells.head(cell));
@@ -115,10 +137,11 @@ export class KeptExpiries {
       const isNewLife = hasMovedOn(deletion);
       this.#write(cell, restore, isNewLife ? NEVER : time);
       if (!isNewLife) this.#restored.set(key, deletion);
-    } else if (isRestored(slots, latest) && time === NEVER) {
+    } else if (isRestored(slots, latest) && time === NEVER && arrived !== undefined) {
       const given = givenTime(slots, cells.head(cell));
-      // A later write may have gone to the new key.
-      if (given !== undefined && this.#hasOwnWrite(key, arrived)) this.#write(cell, expireAt, given);
+      // The other creation may have come after this time. A later write of this node may have gone to the new key.
+      const isAhead = given !== undefined && given > this.#access.replica.expiryIndex.clock.now();
+      if (isAhead && this.#hasOwnWrite(key, arrived)) this.#write(cell, expireAt, given);
     }
   }
 

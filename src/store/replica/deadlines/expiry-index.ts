@@ -81,6 +81,8 @@ export class ExpiryIndex {
   onExpiredCleared: ((expiryCell: number) => void) | undefined;
   /** Called when a kept time or the mark of a new life has left a key without its expiry. It must not write. */
   onStripped: ((expiryCell: number) => void) | undefined;
+  /** Called when a key with a separate expiry cell has got a time, and had none before. It must not use the store. */
+  onTimed: ((expiryCell: number) => void) | undefined;
   /** Called when a key that has not expired has lost its content, but not its expiry. It must not use the store. */
   onEmptied: ((keyCell: number) => void) | undefined;
   /** Number of hidden keys with a separate expiry cell. */
@@ -341,6 +343,7 @@ export class ExpiryIndex {
       this.#setFlagsOfCell(cell, flags);
       this.#replica.reindex(cell);
     }
+    if (previousFlags === NO_EXPIRY) this.onTimed?.(expiryCell);
     if (flags === NO_EXPIRY && this.kept.has(expiryCell)) this.onStripped?.(expiryCell);
   }
 
