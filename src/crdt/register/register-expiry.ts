@@ -14,6 +14,7 @@
 import { EncodedValue } from '../../base/encoded-value.js';
 import { NEVER } from '../../base/expiry-time.js';
 import { FIRST_TIMESTAMP } from '../../base/hlc.js';
+import { isEvicted } from '../memory/evicted.js';
 import { BYTES, REMOVED, removeEntry, replaceOwn } from '../merge/observed-remove.js';
 import { millisecondOf, readHeader, type WriteHeader } from './register-codec.js';
 import { CREATED, type Extension, NO_VALUE, OWN_TIME, REPLACED, type Touch } from './register-extension.js';
@@ -134,7 +135,9 @@ function isEdit({ extension }: WriteHeader): boolean {
 
 /** The dot of the write in a slot that has set its own expiry, also if its actor has since edited it; or NO_VALUE. */
 export function writeDotOf(slots: Slots, slot: number): number {
-  if (slot === NO_SLOT || !hasValue(slots, slot)) return NO_VALUE;
+  if (slot === NO_SLOT) return NO_VALUE;
+  // A frame's write that this replica knows already is decoded as an evicted one.
+  if (!hasValue(slots, slot)) return isEvicted(slots.value(slot)) ? slots.dot(slot) : NO_VALUE;
   const { extension } = headerOf(slots, slot);
   return extension?.carried?.writeDot ?? extension?.run?.writeDot ?? valueDotOf(slots, slot);
 }
@@ -185,36 +188,50 @@ export function countingSlots(slots: Slots, head: number): number[] {
   if (entries.length < 2) return entries;
   const attached = entries.filter((slot) => isAttached(slots, head, slot));
   if (attached.length === 0) return entries;
-  const headers = attached.map((slot) => headerOf(slots, slot));
+  const all = attached.map((slot) => headerOf(slots, slot));
+  const headers = all.filter((header) => !isRenewedInVain(header, all));
   const replaced = headers.flatMap(({ extension }) => extension?.touch?.replaces ?? []);
   return attached.filter((slot, i) => {
-    const header = headers[i] as WriteHeader;
-    if (isEdit(header) && givesWay(header, headers)) return false;
-    if (replaced.length === 0 || (isEdit(header) && header.extension?.touch === undefined)) return true;
-    return !replaced.includes(stampOf(header)) && !sharesReplacedExpiry(slots, head, slot, replaced);
+    const header = all[i] as WriteHeader;
+    if (!headers.includes(header)) return false;
+    if (isEdit(header) && header.extension?.touch === undefined) return !givesWay(header, headers);
+    return (
+      replaced.length === 0 ||
+      (!replaced.includes(stampOf(header)) && !sharesReplacedExpiry(slots, head, slot, replaced))
+    );
   });
 }
 
-/** Whether the expiry of an edit gives way to that of another slot. */
+/** An expiry that had passed before an edit was that of an earlier life. */
+function mayEnd(edit: WriteHeader, other: WriteHeader): boolean {
+  return stampOf(other) > edit.time || other.until > millisecondOf(edit.time);
+}
+
+/** Whether the expiry that an edit carries gives way to one that was set later. */
 function givesWay(edit: WriteHeader, all: readonly WriteHeader[]): boolean {
-  const [origin, stamp] = [originOf(edit), stampOf(edit)];
-  // An expiry that had passed before the edit was that of an earlier life.
-  const others = all.filter((other) => stampOf(other) > edit.time || other.until > millisecondOf(edit.time));
   const isNew = edit.extension?.carried?.since === CREATED;
-  if (edit.extension?.touch === undefined) {
-    // A mere edit of another write may have survived the deletion of an earlier key.
-    const isOfThisLife = (other: WriteHeader): boolean =>
-      !isNew || !isEdit(other) || other.extension?.touch !== undefined || originOf(other) === origin;
-    return others.some((other) => stampOf(other) > stamp && isOfThisLife(other));
-  }
-  // As a bare touch does, it ends with the write that it has found. Only a later edit that it has renewed keeps it.
-  const isFound = (other: WriteHeader): boolean =>
-    !isEdit(other) && other.extension?.touch?.valueDot !== NO_VALUE && originOf(other) === origin;
-  if (isNew || all.some(isFound)) return false;
-  const isWritten = ({ extension }: WriteHeader): boolean =>
-    ![CREATED, REPLACED].includes(extension?.carried?.since ?? OWN_TIME);
-  return others.some(
-    (other) => isWritten(other) && originOf(other) > Math.min(stamp, edit.time) && originOf(other) !== origin,
+  // A mere edit of another write may have survived the deletion of an earlier key.
+  const isOfThisLife = (other: WriteHeader): boolean =>
+    !isNew || !isEdit(other) || other.extension?.touch !== undefined || originOf(other) === originOf(edit);
+  return all.some((other) => stampOf(other) > stampOf(edit) && mayEnd(edit, other) && isOfThisLife(other));
+}
+
+/**
+ * Whether an edit has a touch that would be an orphan without the edit, because another write has replaced all that it has
+ * found. If both the edit and the touch are later than that write, the touch stays with the value that it has renewed.
+ */
+function isRenewedInVain(edit: WriteHeader, all: readonly WriteHeader[]): boolean {
+  const { carried, touch: own } = edit.extension ?? {};
+  if (!isEdit(edit) || own === undefined || carried?.since === CREATED) return false;
+  const writes = all.filter(
+    (other) => other.extension?.touch?.valueDot !== NO_VALUE && (!isEdit(other) || originOf(other) !== originOf(edit)),
+  );
+  const isLater = (other: WriteHeader): boolean =>
+    ![CREATED, REPLACED].includes(other.extension?.carried?.since ?? OWN_TIME) &&
+    originOf(other) > Math.max(originOf(edit), Math.min(own.stamp, edit.time));
+  return (
+    !writes.some((other) => own.replaces.includes(originOf(other))) &&
+    writes.some((other) => isLater(other) && mayEnd(edit, other))
   );
 }
 

@@ -97,23 +97,37 @@ function countingLeases(leases: readonly Lease[]): Lease[] {
     ({ time, touch }) =>
       time !== undefined || leases.some((other) => touch?.replaces.includes(other.time ?? -1) === true),
   );
-  const replaced = new Set(attached.flatMap(({ touch }) => touch?.replaces ?? []));
-  return attached.filter((lease) => {
-    if (isCarried(lease) && givesWay(lease, attached)) return false;
-    return (isCarried(lease) && lease.touch === undefined) || !replaced.has(stampOf(lease));
-  });
+  const valid = attached.filter((lease) => !isRenewedInVain(lease, attached));
+  const replaced = new Set(valid.flatMap(({ touch }) => touch?.replaces ?? []));
+  return valid.filter((lease) =>
+    isCarried(lease) && lease.touch === undefined ? !givesWay(lease, valid) : !replaced.has(stampOf(lease)),
+  );
 }
 
-/** A carried expiry ends with one that was set later. With a touch of its own, it ends with a write that has replaced its value. */
+/** An expiry that had passed before the value of a lease was written is that of an earlier life. */
+function mayEnd({ time = FIRST_TIMESTAMP }: Lease, other: Lease): boolean {
+  return stampOf(other) > time || other.until > millisecondOf(time);
+}
+
+/** A carried expiry ends with one that was set later. What has merely survived a deletion ends no new key. */
 function givesWay(lease: Lease, all: readonly Lease[]): boolean {
-  const time = lease.time ?? FIRST_TIMESTAMP;
-  const others = all.filter((other) => stampOf(other) > time || other.until > millisecondOf(time));
-  if (lease.touch === undefined) {
-    const isSurvivor = (other: Lease): boolean => isCarried(other) && other.touch === undefined && other.time !== time;
-    return others.some((other) => stampOf(other) > stampOf(lease) && !(lease.since === CREATED && isSurvivor(other)));
-  }
-  if (lease.since === CREATED || all.some((other) => !isCarried(other) && other.time === time)) return false;
-  return others.some((other) => other.since !== CREATED && (other.time ?? 0) > time);
+  const isSurvivor = (other: Lease): boolean =>
+    isCarried(other) && other.touch === undefined && other.time !== lease.time;
+  return all.some(
+    (other) =>
+      stampOf(other) > stampOf(lease) && mayEnd(lease, other) && !(lease.since === CREATED && isSurvivor(other)),
+  );
+}
+
+/** An edit does not keep its actor's touch alive once a later write has replaced all that the touch has found. */
+function isRenewedInVain(lease: Lease, all: readonly Lease[]): boolean {
+  const { since, time = FIRST_TIMESTAMP, touch } = lease;
+  if (!isCarried(lease) || touch === undefined || since === CREATED) return false;
+  const writes = all.filter((other) => other.time !== undefined && (!isCarried(other) || other.time !== time));
+  return (
+    !writes.some((other) => touch.replaces.includes(other.time as number)) &&
+    writes.some((other) => other.since !== CREATED && (other.time as number) > time && mayEnd(lease, other))
+  );
 }
 
 export function expiryTimeOf(events: readonly RegisterEvent[]): number {
