@@ -34,7 +34,7 @@ async function openWithoutSdk(): Promise<void> {
   const socket = new WebSocket(url);
   await once(socket, 'message');
   const session = randomBytes(8).toString('hex');
-  socket.send(encodeHello({ version: CLIENT_PROTOCOL, session, acked: 0, isResumed: false, hasExtensions: true }));
+  socket.send(encodeHello({ version: CLIENT_PROTOCOL, session, acked: 0, isResumed: false }));
   const batch = new BatchWriter(1, 0, 0);
   for (let key = 0; key < keys; key++) {
     batch.define(key, key < counters ? 'counter' : 'log', `k${key}`, {});

@@ -1,6 +1,9 @@
 import { execSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
-import { type Break, BREAKS, breakNamed, newStatistics, runSeed } from '../src/testing/index.js';
+import type { Break } from '../src/testing/simulator/break.js';
+import { BREAKS, breakNamed } from '../src/testing/simulator/breaks.js';
+import { runSeed } from '../src/testing/simulator/run.js';
+import { newStatistics } from '../src/testing/simulator/statistics.js';
 import { detectInWorlds } from './mutants/known-bugs.js';
 import { Simulation } from '../src/testing/simulator/simulation.js';
 import { buildOf, PREVIOUS, releaseOf } from '../scripts/previous.js';

@@ -37,10 +37,6 @@ function hasTag(symbol: ts.Symbol, tag: string): boolean {
   );
 }
 
-function noteOn(symbol: ts.Symbol): string {
-  return hasTag(symbol, 'deprecated') ? ' (deprecated)' : '';
-}
-
 function sorted(symbols: readonly ts.Symbol[]): ts.Symbol[] {
   return symbols.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
@@ -54,7 +50,7 @@ function membersOf(type: ts.Type, prefix: string): string[] {
     const name = checker.symbolToString(member) + ((member.flags & ts.SymbolFlags.Optional) === 0 ? '' : '?');
     // The texts of errors are no part of the API.
     const text = prefix === 'ERRORS.' ? 'string' : textOf(checker.getTypeOfSymbol(member));
-    const line = `${prefix}${name}: ${text}${isProtected ? ' (protected)' : ''}${noteOn(member)}`;
+    const line = `${prefix}${name}: ${text}${isProtected ? ' (protected)' : ''}`;
     if (prefix !== 'Database.' || !text.includes('=> ClientHandle<')) return [line];
     const [open] = checker.getTypeOfSymbol(member).getCallSignatures() as [ts.Signature];
     return [line, ...membersOf(open.getReturnType(), `${prefix}${name}().`)];
@@ -68,7 +64,7 @@ function linesOf(exported: ts.Symbol, listed: Map<ts.Symbol, string>, entry: str
   listed.set(symbol, `${name} of ${entry}`);
   const value = checker.getTypeOfSymbol(symbol);
   if (name === 'ERRORS') return membersOf(value, 'ERRORS.');
-  if ((symbol.flags & ts.SymbolFlags.Type) === 0) return [`const ${name}: ${textOf(value)}${noteOn(symbol)}`];
+  if ((symbol.flags & ts.SymbolFlags.Type) === 0) return [`const ${name}: ${textOf(value)}`];
   const [node] = symbol.declarations as [ts.ClassDeclaration | ts.InterfaceDeclaration | ts.TypeAliasDeclaration];
   const parameters = node.typeParameters?.map((one) => one.getText()).join(', ');
   const title = parameters === undefined ? name : `${name}<${parameters}>`;
@@ -76,14 +72,14 @@ function linesOf(exported: ts.Symbol, listed: Map<ts.Symbol, string>, entry: str
   if (ts.isTypeAliasDeclaration(node)) {
     const parts = type.isUnion() ? type.types : [type];
     const text = parts.map((part) => textOf(part, ts.TypeFormatFlags.InTypeAlias)).join('\n  | ');
-    return [`type ${title} = ${text}${noteOn(symbol)}`];
+    return [`type ${title} = ${text}`];
   }
   const isClass = ts.isClassDeclaration(node) && exported.declarations?.some(ts.isTypeOnlyExportDeclaration) !== true;
   const constructors = value
     .getConstructSignatures()
     .map((one) => `new ${name}${checker.signatureToString(one, undefined, FORMAT)}`);
   return [
-    `${isClass ? 'class' : 'interface'} ${title}${noteOn(symbol)}`,
+    `${isClass ? 'class' : 'interface'} ${title}`,
     ...(isClass ? [...constructors, ...membersOf(value, `static ${name}.`)] : []),
     ...membersOf(type, `${name}.`),
   ];

@@ -15,7 +15,6 @@ interface Chunk {
 const SHARED = [
   'crdt/crdt',
   'crdt/bounded/escrow-parts',
-  'crdt/own-names',
   'crdt/schema',
   'crdt/settings',
   'store/features/collections/key-parts',

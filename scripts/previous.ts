@@ -8,7 +8,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { Release } from '../src/testing/index.js';
+import type { Release } from '../src/testing/simulator/release.js';
 
 export const PREVIOUS: string = process.env['PREVIOUS'] ?? '35cb3a53';
 /** The release before the latest one. Its nodes and SDKs must work with the present build as well. */

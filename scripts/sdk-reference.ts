@@ -60,7 +60,7 @@ function isListed(symbol: ts.Symbol): boolean {
     !/^#|^__/.test(symbol.name) &&
     !node.getSourceFile().fileName.includes('node_modules/') &&
     (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.NonPublicAccessibilityModifier) === 0 &&
-    !symbol.getJsDocTags().some(({ name }) => name === 'internal' || name === 'deprecated')
+    !symbol.getJsDocTags().some(({ name }) => name === 'internal')
   );
 }
 

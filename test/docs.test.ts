@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 import { PARTS } from '../scripts/docs-page.js';
-import { BREAKS } from '../src/testing/index.js';
+import { BREAKS } from '../src/testing/simulator/breaks.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const pages = ['README.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', 'SECURITY.md', ...pagesIn('docs')];

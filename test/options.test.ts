@@ -12,7 +12,7 @@ type Callable = (...operands: readonly unknown[]) => unknown;
 
 /** Methods of the engine, and those that are protected. `toJSON` is called by JSON.stringify, with a key. */
 const INTERNAL =
-  /InSteps$|^(list|lazy)[A-Z]|^(constructor|clearExcept|sample|forEachCell|deliver|late|settled|countPending|deleteConsumer|toJSON|start|newShare|page|incrementUnits|addUnits|isLive|expiring|readable|writable|readableCell|writableCell|elementCell|writableElementCell|removeElement|mergedContainer|sortedIndex|cellsIn|nameAt|valueIn|writeValue|newUniqueNumber|readAfter|history|setHistory|setLimitScore|redisScore|rankOf|countConsumers|hasConsumer|countBefore|rangeOf|valuesOf|removeCell|nextEntries|removeRange|writeTrace|observeShared|handle|promised|keyOf|write|document|dependentCalls|tooLarge)$/;
+  /InSteps$|^(list|lazy)[A-Z]|^(constructor|clearExcept|sample|forEachCell|deliver|late|settled|countPending|deleteConsumer|toJSON|start|newShare|page|incrementUnits|addUnits|isLive|expiring|readableCell|writableCell|elementCell|writableElementCell|removeElement|mergedContainer|sortedIndex|cellsIn|nameAt|valueIn|writeValue|newUniqueNumber|readAfter|history|setHistory|setLimitScore|redisScore|rankOf|countConsumers|hasConsumer|countBefore|rangeOf|valuesOf|removeCell|nextEntries|removeRange|writeTrace|observeShared|handle|promised|keyOf|write|document|dependentCalls|tooLarge)$/;
 
 function methodsOf(object: object): Map<string, Callable> {
   const methods = new Map<string, Callable>();

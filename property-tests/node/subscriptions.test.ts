@@ -197,7 +197,6 @@ class Receiver {
     this.answers = new AnswerWriter();
     const pushes = { add: () => (this.isScheduled = true), delete: () => undefined };
     this.subscriptions = new Subscriptions({ topics, timers, turns: { pushes } }, this.answers, () => this.send());
-    this.subscriptions.useExtensions(true);
     for (const [id, { target, operation }] of reads.entries()) this.subscriptions.open(id, target, operation);
     this.send();
   }

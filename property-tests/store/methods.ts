@@ -79,8 +79,6 @@ const INTERNAL = [
   'deleteConsumer',
   'setForClient',
   'updateForClient',
-  'readable',
-  'writable',
 ];
 
 function isInternal(name: string): boolean {
@@ -168,8 +166,6 @@ const LIMIT = number(1, (n) => n >= 0 && (n === Number.POSITIVE_INFINITY || Numb
 const TTL = number(1000, (n) => n > 0);
 /** The options of writes that can set an expiry. */
 const EXPIRY = options({ ttl: optional(TTL) });
-/** `list.forEach(set.add, set)` passes an index in the place of the options. */
-const EXPIRY_OR_INDEX: Kind = { ...EXPIRY, takes: (value) => typeof value === 'number' || EXPIRY.takes(value) };
 const ZONE = among('Europe/Berlin');
 /** The identifier of an entry of a stream. */
 const ENTRY = among('1-0');
@@ -365,7 +361,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     type: 'set',
     open: (store, key) => store.set(key),
     fill: (store, key) => store.set(key).add('element'),
-    methods: { add: [ELEMENT, EXPIRY_OR_INDEX], delete: [ELEMENT], has: [ELEMENT], values: [], size: [], clear: [] },
+    methods: { add: [ELEMENT, EXPIRY], delete: [ELEMENT], has: [ELEMENT], values: [], size: [], clear: [] },
   },
   log: {
     type: 'log',
@@ -597,7 +593,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     type: 'unique',
     open: (store, key) => store.unique(key),
     fill: (store, key) => store.unique(key).add(String(store.dot)),
-    methods: { add: [ELEMENT, EXPIRY_OR_INDEX], count: [], clear: [] },
+    methods: { add: [ELEMENT, EXPIRY], count: [], clear: [] },
   },
   quantiles: {
     type: 'quantiles',

@@ -9,7 +9,8 @@ import { removeVersion, renewFields, versionsAt } from '../../src/store/data-typ
 import { Rows } from '../../src/store/replica/rows/rows.js';
 import { JournalReader } from '../../src/sync/journal/journal-reader.js';
 import { JournalWriter } from '../../src/sync/journal/journal-writer.js';
-import { newStatistics, runSeed } from '../../src/testing/index.js';
+import { runSeed } from '../../src/testing/simulator/run.js';
+import { newStatistics } from '../../src/testing/simulator/statistics.js';
 import { Random } from '../../src/testing/random.js';
 import { CURRENT } from '../../src/testing/simulator/release.js';
 import { expectEqual } from '../../test/expect-equal.js';

@@ -62,7 +62,7 @@ export class Checker {
 
   async close(): Promise<void> {
     this.#stopped = true;
-    await this.#db.close(/* timeout */ 0);
+    await this.#db.close({ signal: AbortSignal.abort() });
   }
 
   /** Checks all invariants once. */

@@ -183,7 +183,7 @@ class Run {
     this.#stopWriting.abort();
     await Promise.all([
       ...this.#checkers.map((one) => one.close()),
-      ...this.#writers.map((one) => one.close(/* waitMs */ 0)),
+      ...this.#writers.map((one) => one.close({ signal: AbortSignal.abort() })),
     ]);
   }
 

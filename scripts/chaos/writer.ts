@@ -53,9 +53,8 @@ export class Writer {
     }
   }
 
-  /** @param waitMs how long to wait for unanswered writes */
-  async close(waitMs?: number): Promise<void> {
-    await this.#db.close(waitMs);
+  async close(options?: { signal: AbortSignal }): Promise<void> {
+    await this.#db.close(options);
   }
 
   #writeTurn(): void {

@@ -150,7 +150,6 @@ export const ERRORS = {
     'The session token is damaged, or this version does not know its format. Start a new session, and store tokens unchanged.',
   BAD_CURSOR:
     'The log cursor is damaged or belongs to another log. Store cursors unchanged; without one, a log is read from its oldest entry.',
-  ORPHANED_WRITES: 'No longer reported. The code remains for programs that name it.',
   LOST_WRITES:
     'A node crashed or stopped before it had sent its last writes, such as those that a session token covers, so no node has them. Write them again, or continue without them.',
 } as const;

@@ -1,6 +1,6 @@
 /** Recognises an exhausted bounded counter by the text of its refusal, because clients get only code and message. */
 
-/** The refusal of store/data-types/handles/bounded.ts, which earlier releases word alike. `.*` is greedy, to skip any key. */
+/** The refusal of store/data-types/handles/bounded.ts. `.*` is greedy, to skip any key. */
 const REFUSAL = /^(\d+) cannot be (added)?.*value is (-?\d+), its bounds (?:min (-?\d+), )?(?:max (-?\d+))?/;
 
 /** The value of the bounded counter if the refused change would take it beyond its bound; otherwise undefined. */

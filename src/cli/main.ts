@@ -44,12 +44,9 @@ const DATA_DEFAULT = "data; 'none' keeps the data in memory only";
 /** The option `--yes` of commands that ask for a confirmation. */
 const YES = ['--yes', 'skip the confirmation'] as const;
 
-/** The option that selects the node which a command contacts. `--url` is an alias of `--at`. */
+/** The option that selects the node which a command contacts. */
 function atOption(whichNode: string, note = ''): [flags: string, description: string] {
-  return [
-    '--url, --at <url>',
-    `${whichNode} (default: that of merganser.toml, or http://127.0.0.1:${DEFAULT_PORT})${note}`,
-  ];
+  return ['--at <url>', `${whichNode} (default: that of merganser.toml, or http://127.0.0.1:${DEFAULT_PORT})${note}`];
 }
 
 /**

@@ -7,7 +7,7 @@ import { checkKnown } from '../base/known-options.js';
 import { MAX_TIMER_MS } from '../base/limits.js';
 import { type Durability, ON_REPLICA } from '../protocol/request.js';
 import { type Duration, inMs } from '../base/units.js';
-import { checkIdOption, checkWriteId, type IdOption, type WriteId, type WriteOutcome } from '../base/write-id.js';
+import { checkIdOption, checkWriteId, type IdOption, type WriteId } from '../base/write-id.js';
 
 export interface CallOptions {
   /**
@@ -45,9 +45,6 @@ export interface WriteOptions extends CallOptions {
 export interface KeyWriteOptions extends WriteOptions, ExpiryOptions, IdOption {}
 
 export type WithId<Options> = Options & { readonly id: WriteId };
-
-/** The result of a write with an id that release 0.6 declared as `void`. It stays assignable to that. */
-export type IdOutcome = WriteOutcome & void;
 
 /** `repeats` is set for the retry of a refused write that another node may have executed: its number. */
 export interface SendOptions extends KeyWriteOptions {

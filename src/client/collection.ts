@@ -45,7 +45,6 @@ import {
   checkCallOptions,
   checkWriteOptions,
   KEY_WRITE_OPTIONS,
-  type IdOutcome,
   type WithId,
   type KeyWriteOptions,
   type SubscribeOptions,
@@ -58,7 +57,7 @@ import { sortByName } from './handles.js';
 import { anyTypeTarget, newTarget, STORE_TARGET, type Target } from './target.js';
 import { refuseSecondOptions } from './second-options.js';
 import { type TotalsHandle, totalsOf } from './totals.js';
-import { addWithId } from '../base/write-id.js';
+import { addWithId, type WriteOutcome } from '../base/write-id.js';
 import type {
   GroupKey,
   QueryTableOptions,
@@ -100,13 +99,13 @@ export class CollectionWrites<T extends object> {
   }
 
   /** With an id, it counts once. */
-  set(id: string, doc: T, options: WithId<KeyWriteOptions>): Promise<IdOutcome>;
+  set(id: string, doc: T, options: WithId<KeyWriteOptions>): Promise<WriteOutcome>;
   /**
    * Creates or replaces a document. Fields that already have the given value are not written, so concurrent changes of
    * them in other regions are kept. The document expires as the options or the policy of the collection say.
    */
   set(id: string, doc: T, options?: KeyWriteOptions): Promise<void>;
-  set(id: string, doc: T, options?: KeyWriteOptions): Promise<void> {
+  set(id: string, doc: T, options?: KeyWriteOptions): Promise<unknown> {
     return this.promised(() => this.write(Op.store.setDocument, id, options, definedFields(doc)));
   }
 
@@ -190,9 +189,9 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
     return documentOf(await this.#withPolicy(() => this.#mapCalls(id).read<Fields>(Op.map.entries, options)));
   }
 
-  override set(id: string, doc: T | Input, options: WithId<KeyWriteOptions>): Promise<IdOutcome>;
+  override set(id: string, doc: T | Input, options: WithId<KeyWriteOptions>): Promise<WriteOutcome>;
   override set(id: string, doc: T | Input, options?: KeyWriteOptions): Promise<void>;
-  override set(id: string, doc: T | Input, options?: KeyWriteOptions): Promise<void> {
+  override set(id: string, doc: T | Input, options?: KeyWriteOptions): Promise<unknown> {
     const schema = this.#schema;
     return this.promised(() => {
       const valid = schema === undefined ? doc : validate(schema, this.keyOf(id), doc);

@@ -287,6 +287,7 @@ export class Connection {
       if (this.#session.queuedCount + this.#session.subscriptionCount === 0) this.#heartbeat.noteIdle();
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
+      if (error.code === 'UNSUPPORTED_VERSION') this.refused(error);
       this.#abandon(`${error.code}: ${error.message}`);
     }
   }

@@ -397,13 +397,9 @@ export class Database extends KeyWrites {
    * Ends the session. It first waits for pending calls, or without a connection for pending writes: five seconds at most, or
    * `timeout`, or until `signal` is aborted. Then the node forgets the session, and calls without an answer reject with
    * DISCONNECTED. Without options, it waits longer while writes behind a debit are being sent one after another.
-   * @param options a number is a `timeout`
    */
-  async close(options?: CallOptions | number): Promise<void> {
-    if (typeof options === 'number' && !(options >= 0))
-      throw wrongArgument('timeout must be a positive number of milliseconds', options);
-    const { timeout = CLOSE_MS, signal } =
-      typeof options === 'number' ? { timeout: options } : (withCallerErrors(() => checkCallOptions(options)) ?? {});
+  async close(options?: CallOptions): Promise<void> {
+    const { timeout = CLOSE_MS, signal } = withCallerErrors(() => checkCallOptions(options)) ?? {};
     if (this.#state === 'closed') return;
     if (
       this.#state === 'connected' ||

@@ -39,11 +39,10 @@ export abstract class KeyWrites extends HandleSource {
   /**
    * Creates or renews a lease for members of presences, or ends it with 0. Resolves with whether it was valid before; if
    * not, it has no members. A transaction refuses it.
-   * @template Result keeps the result assignable to `Promise<void>`, its type in release 0.5
    */
-  lease<Result extends boolean | void = boolean>(name: string, ttl: Duration, options?: WriteOptions): Promise<Result> {
+  lease(name: string, ttl: Duration, options?: WriteOptions): Promise<boolean> {
     return this.#write(name, options, (calls, checked) =>
-      calls.send<Result>(Op.store.lease, checked, ttl === 0 ? 0 : checkTtl(ttl)),
+      calls.send<boolean>(Op.store.lease, checked, ttl === 0 ? 0 : checkTtl(ttl)),
     );
   }
 

@@ -73,7 +73,7 @@ async function catchUpWithin(
 ): Promise<boolean> {
   const answer = catchUp(sink, targets.find(({ type }) => type === 'bounded')?.key);
   if (!(await isFulfilledWithin({ timeout, signal: options.signal }, answer))) return false;
-  // Nodes before 0.8 omit `reached`.
+  // A node may omit `reached` if no region is unreachable.
   const { unreachable, reached = 0 } = (await answer) as { unreachable: string[]; reached?: number };
   word.regions = unreachable.length === 0 ? Number.POSITIVE_INFINITY : reached;
   return true;

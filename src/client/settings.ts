@@ -18,7 +18,6 @@ import { type HandleOptions, isBuiltIn } from '../protocol/key-target.js';
 /** Returns a validated copy of the options. Errors: BAD_ARGUMENT, BAD_VALUE, MESSAGE_TOO_LARGE, VALUE_TOO_LARGE. */
 export function toKeyOptions(type: TypeName, options: object): HandleOptions {
   const given = { ...withoutUndefined(checkKeyOptions(type, options)) };
-  // Nodes before 0.5 take only milliseconds.
   const settings = type === 'window' ? withSpansInMs(given) : given;
   if (Object.keys(settings).length === 0) return NO_OPTIONS;
   if (!isBuiltIn(type)) return copyChecked(settings);

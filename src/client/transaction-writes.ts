@@ -179,14 +179,12 @@ export class TransactionWrites implements CallSink, OpenTransaction {
   #separateAfter({ code, message, mayBeDone }: MerganserError): boolean {
     // The client has learnt of the partitions only since: it was still connecting, or the cluster was split.
     if (code === 'CROSS_PARTITION') return this.#separateOtherPartitions();
-    // The node is older than the mark of outer writes, or they change too much. If another node may have executed the
-    // transaction, they could count twice.
-    return this.#separate(() => !mayBeDone && (code === 'UNKNOWN_TYPE' || message.startsWith('a transaction can ')));
+    // The outer writes change too much. If another node may have executed the transaction, they could count twice.
+    return this.#separate(() => !mayBeDone && message.startsWith('a transaction can '));
   }
 
   async #send(): Promise<unknown> {
     const writer = new TransactionWriter(this.#conditions);
-    // Older nodes refuse the mark, so it is set only where it matters.
     const needsMarks =
       (this.options.id !== undefined && this.#ownCount > 0) ||
       this.#writes.some(({ operation, alone }) => alone && reportsExistence(operation.code));

@@ -11,8 +11,7 @@
  * precedes the WRITES_DONE of a write that has a result. Example: of the writes 1 to 1,000, number 7 is refused. The
  * answers are WRITE_FAILED for 7, and WRITES_DONE for 1 to 1,000.
  *
- * A client that offers *extensions* in HELLO gets FEATURES before its welcome. Only then may either side use the
- * answers from there on in the list below, and the items that `ItemCode` marks.
+ * FEATURES precedes the welcome. Its *level* tells the client which operations the node knows.
  *
  * A *session token* names the writes that a client has seen, so that another node can wait for them before it serves
  * the client. If the client requests tokens in HELLO, a message ends with a SESSION_TOKEN whenever it shows data that
@@ -53,13 +52,22 @@ const RECEIPT_WANTED = 20;
 const UNREACHABLE = 21;
 const TOKEN_EXPIRES = 24;
 
-/** The level of extensions in FEATURES. Level 1 is that of release 0.4, 2 of 0.5, 3 of 0.6, 4 of 0.8, and 5 of 0.10. */
+/** The level in FEATURES. `featureLevelOf` in methods.ts lists the operations that need more than the oldest level. */
 export const FEATURE_LEVEL = 5;
+const OLDEST_FEATURE_LEVEL = 4;
+
+/** Errors: UNSUPPORTED_VERSION if a node of this level is too old for this client. */
+export function checkFeatureLevel(level: number): void {
+  if (level >= OLDEST_FEATURE_LEVEL) return;
+  throw new MerganserError(
+    'UNSUPPORTED_VERSION',
+    "the node is too old for this SDK; upgrade it to 0.9 or later, or use the SDK of the node's release",
+  );
+}
 
 /**
  * A special write number in WRITE_FAILED. It addresses all writes that wait for `durable: 'disk'` at a node without a
- * disk: they were executed, but cannot become durable. Real writes never have the number 0. So an older client that
- * does not know this number lets these writes time out, and never mistakes them for refused.
+ * disk: they were executed, but cannot become durable. Real writes never have the number 0.
  */
 export const WRITES_AWAITING_DISK = 0;
 
@@ -100,7 +108,7 @@ export interface NodeMessageHandler {
   subscriptionPatch(subscription: number, patch: Uint8Array): void;
   /** The node sends no further changes until the client confirms that its listeners have handled these. */
   receiptWanted(): void;
-  /** The level of extensions that the node supports. */
+  /** The node's FEATURE_LEVEL. */
   features(level: number): void;
   /** The regions whose writes do not reach the node at the moment. */
   unreachable(regions: readonly string[]): void;

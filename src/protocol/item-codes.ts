@@ -15,14 +15,14 @@ export const confirm = 68;
  * After a reconnect, resends session state that the node may lack: a share, a `stateSum`, or a collection's policy.
  */
 export const repeatShare = 69;
-/** An extension (answer.ts): the client's listeners have handled all values so far. */
+/** The client's listeners have handled all values so far. */
 export const receipt = 77;
-/** An extension: the shortest time between two values of a subscription. */
+/** The shortest time between two values of a subscription. */
 export const throttle = 78;
-/** An extension: the next `repeatShare` restores a write that was made this many milliseconds before the welcome. */
+/** The next `repeatShare` restores a write that was made this many milliseconds before the welcome. */
 export const shareAge = 31;
 /** Precedes the code of a write with an expiry. */
 export const expiringWrite = 79;
-/** Extensions that precede a write: its id, and then perhaps its scope; or the number under which another connection may have executed it. */
+/** These precede a write: its id, and then perhaps its scope; or the number under which another connection may have executed it. */
 export const writeId = 29;
 export const repeatedWrite = 30;

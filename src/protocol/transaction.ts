@@ -22,7 +22,7 @@ import { blankOperation, type Operation } from './operands.js';
  * Marks a write that a handle from outside has added. The id of the transaction does not refer to its key, unless all
  * writes are marked. If such writes miss their keys, the result of the transaction lists their indexes.
  *
- * No type has this tag, so a node before 0.7 refuses the whole transaction with UNKNOWN_TYPE.
+ * No type has this tag.
  */
 const OUTER = 63;
 

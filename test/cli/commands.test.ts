@@ -177,7 +177,7 @@ describe('merganser status', () => {
       out: expect.stringContaining('equal: all nodes have received the same writes'),
     });
     expect(both.out).not.toContain('digest');
-    expect((await run(['status', '--json', '--url', urlOf(us), '--at', urlOf(eu)])).out).toMatch(/"us"[^]*"eu"/);
+    expect((await run(['status', '--json', '--at', urlOf(us), '--at', urlOf(eu)])).out).toMatch(/"us"[^]*"eu"/);
     const exact = await run(['status', '--digest', '--at', urlOf(us), '--at', urlOf(eu)]);
     expect(exact).toMatchObject({ code: 0, out: expect.stringContaining('equal: all nodes hold the same data') });
     expect(exact.out.split(`digest ${engineOf(us.store).digest()}`)).toHaveLength(3);
@@ -270,7 +270,7 @@ describe('the membership commands', () => {
     us.store.increment('calls', 3);
     await vi.waitFor(() => expect(us.status().peers).toMatchObject([{ state: 'live' }]));
     const people = await run(['members', '--at', eu.url]);
-    for (const command of ['members', 'verify']) expect((await run([command, '--url', eu.url])).code).toBe(0);
+    for (const command of ['members', 'verify']) expect((await run([command, '--at', eu.url])).code).toBe(0);
     expect(people.out).toMatch(/eu +eu-1 +alive +\d+ +ws:[^\n]*\n +us +us-1 +alive/);
     const before = us.members().find(({ node }) => node === 'eu-1')?.incarnation as number;
 

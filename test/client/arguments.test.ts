@@ -112,12 +112,7 @@ describe.each(Object.entries(SUBJECTS))('of %s', (_, subject) => {
       db.on('error', (error) => troubles.push(error));
       let lost = 0;
       db.on('disconnected', () => (lost += 1));
-      // test/deprecated covers the calls by name.
-      expect(Object.keys(subject.methods).toSorted()).toEqual(
-        methodsOf(subject.open(db, 'key'), Handle.prototype).filter(
-          (method) => method !== 'read' && method !== 'write',
-        ),
-      );
+      expect(Object.keys(subject.methods).toSorted()).toEqual(methodsOf(subject.open(db, 'key'), Handle.prototype));
       // The first refused write creates the session's record at the node.
       await db.counter('other').increment();
       await expect(db.set('s').add('ä'.repeat(MAX_ELEMENT_BYTES / 2 + 1))).rejects.toMatchObject({
@@ -206,12 +201,12 @@ describe('of the database', () => {
       ];
       const asTime: [string, () => Promise<unknown>][] = [
         ...settings.map((name): [string, () => Promise<unknown>] => [name, () => connect(url, { [name]: value })]),
-        ...(isPlain(value)
-          ? []
-          : [[`close ${what}`, () => db.close(value as number)] as [string, () => Promise<unknown>]]),
       ];
-      const asOptions: [string, () => Promise<unknown>] = [`with ${what}`, () => connect(url, value as object)];
-      return [...(isText ? [] : asAddress), ...(isTime ? [] : asTime), ...(isPlain(value) ? [] : [asOptions])];
+      const asOptions: [string, () => Promise<unknown>][] = [
+        [`with ${what}`, () => connect(url, value as object)],
+        [`close ${what}`, () => db.close(value as object)],
+      ];
+      return [...(isText ? [] : asAddress), ...(isTime ? [] : asTime), ...(isPlain(value) ? [] : asOptions)];
     });
     const taken: string[] = [];
     for (const [what, attempt] of attempts) {

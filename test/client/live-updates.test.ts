@@ -39,9 +39,7 @@ it('a receiver that confirms nothing gets no further values, and then only the l
   );
   socket.on('message', (bytes) => readNodeMessage(bytes, handler));
   await once(socket, 'open');
-  socket.send(
-    encodeHello({ version: CLIENT_PROTOCOL, session: 's'.repeat(16), acked: 0, isResumed: false, hasExtensions: true }),
-  );
+  socket.send(encodeHello({ version: CLIENT_PROTOCOL, session: 's'.repeat(16), acked: 0, isResumed: false }));
   const batch = new BatchWriter(1, 0, 0);
   batch.define(0, 'counter', 'c', {});
   batch.subscribe(1, { ...blankOperation(), code: Op.counter.value });

@@ -6,6 +6,7 @@ import { CallTimeouts } from '../../src/client/call-timeouts.js';
 import { Session } from '../../src/client/session.js';
 import { resolveConnectOptions } from '../../src/client/connect-options.js';
 import { STORE_TARGET } from '../../src/client/target.js';
+import { FEATURE_LEVEL } from '../../src/protocol/answer.js';
 import { Op } from '../../src/protocol/methods.js';
 import { operationOf } from '../../src/protocol/operation-codec.js';
 import { OpenTotals } from '../../src/store/features/totals/open-totals.js';
@@ -68,6 +69,7 @@ it.each([
     connectionProblem: () => '',
   } as never);
   session.attach({ send() {}, buffered: 0 });
+  session.features(FEATURE_LEVEL);
   session.welcome({ node: 'us-1', region: 'us', incarnation: 1, done: 0, isKnown: true, failures: [] });
   const began = Date.now();
   const outcome = session

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { Session, type SessionOptions } from '../../src/client/session.js';
 import { newTarget, STORE_TARGET } from '../../src/client/target.js';
 import { MerganserError } from '../../src/base/error.js';
+import { FEATURE_LEVEL } from '../../src/protocol/answer.js';
 import { Op } from '../../src/protocol/methods.js';
 import { operationOf } from '../../src/protocol/operation-codec.js';
 import { type ClientMessageHandler, readClientMessage } from '../../src/protocol/request.js';
@@ -53,6 +54,7 @@ class Client {
     this.items = [];
     this.session.detach();
     this.session.attach({ send: (bytes) => void readClientMessage(bytes, handler as never), buffered: 0 });
+    this.session.features(FEATURE_LEVEL);
     this.session.welcome({ node, region: node, incarnation: 1, done, isKnown, failures: [] });
     await nextTurn();
   }

@@ -24,7 +24,7 @@ it('each of many takes that wait in vain for another region has its amount in th
       .catch(({ code, result }) => [code, result]),
   );
   expect(await Promise.all(takes)).toEqual(amounts.map((n) => ['TIMEOUT', n]));
-  await db.close(0);
+  await db.close({ signal: AbortSignal.abort() });
 });
 
 it('a take outlasts its timeout while its node is silent', async () => {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Session } from '../../src/client/session.js';
 import { Target } from '../../src/client/target.js';
+import { FEATURE_LEVEL } from '../../src/protocol/answer.js';
 import { type ClientMessageHandler, readClientMessage } from '../../src/protocol/request.js';
 import { Op } from '../../src/protocol/methods.js';
 import { operation } from '../node/raw-client.js';
@@ -54,6 +55,7 @@ function session(): { session: Session; connect: () => void; sent: unknown[][] }
     sent,
     connect: () => {
       session.attach({ send, buffered: 0 });
+      session.features(FEATURE_LEVEL);
       session.welcome(WELCOME);
     },
   };

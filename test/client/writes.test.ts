@@ -267,7 +267,7 @@ describe('a durable write', () => {
     const db = await aClient(urlOf(us!), { durable: 1 });
     const waiting = Promise.allSettled([db.counter('c').increment()]);
     await expect(db.set('c').add('x')).rejects.toMatchObject({ code: 'TYPE_CONFLICT' });
-    await db.close(0);
+    await db.close({ signal: AbortSignal.abort() });
     expect(await waiting).toMatchObject([{ reason: { code: 'DISCONNECTED' } }]);
   });
 });

@@ -1,4 +1,4 @@
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { peak } from '../../src/crdt/scalars/peak.js';
 import * as kit from '../../src/protocol/type-kit.js';
 import { aClient, aNode } from '../node/nodes.js';
@@ -14,29 +14,29 @@ class Latest extends kit.Handle {
   }
 }
 
-it.each(['peak', 'list', 'stream', 'expiry'].map((name, i) => [name, 64 + i, 208 + 2 * i]))(
-  "a program's own type may be called %s",
-  async (name, tag, code) => {
-    kit.registerType({
-      crdt: { ...peak, name, tag },
-      open: (access, key) => new Latest(access, key, tag),
-      remove: (handle) => handle.put(0),
-      writes: { put: { code, takes: 'integer' } },
-      reads: { value: { code: code + 1 } },
-    });
-    const { store, url } = await aNode();
-    const db = await aClient(url);
-    const changed = vi.fn();
-    store.watch(name, 'own', changed);
-    store.open(name, 'own').put(9);
-    await db.open(name, 'own').put(4);
-    await vi.waitFor(() => expect(changed).toHaveBeenCalled());
-    expect([await db.open(name, 'own').value(), store.type('own')]).toEqual([4, name]);
-    await db.expire('own', '1h');
-    expect([store.ttl('own') < Infinity, await db.delete('own'), store.keys()]).toEqual([true, true, []]);
+function register(name, tag, code) {
+  kit.registerType({
+    crdt: { ...peak, name, tag },
+    open: (access, key) => new Latest(access, key, tag),
+    remove: (handle) => handle.put(0),
+    writes: { put: { code, takes: 'integer' } },
+    reads: { value: { code: code + 1 } },
+    format: { read: (handle) => ({ value: handle.value() }), write: (handle, { value }) => handle.put(value) },
+  });
+}
 
-    await Promise.all([db.peak('most').report(9), db.peak('most').report(4), db.list('line').append('a')]);
-    expect([store.peak('most').value(), await db.list('line').values()]).toEqual([9, ['a']]);
-    expect([await db.delete('most'), await db.delete('line'), store.keys()]).toEqual([true, true, []]);
-  },
-);
+it.each(['peak', 'list', 'stream', 'expiry'])('a custom type cannot be called %s', (name) => {
+  expect(() => register(name, 64, 208)).toThrow(
+    expect.objectContaining({ code: 'TYPE_TAKEN', message: expect.stringContaining('another name, and keep its tag') }),
+  );
+});
+
+it('a type that is registered as own:peak imports the exports that call it so', async () => {
+  register('own:peak', 64, 208);
+  const { store, url } = await aNode();
+  const body = '{"key":"own","type":"own:peak","value":4}\n{"key":"most","type":"peak","value":9}\n';
+  const answer = await fetch(`${url.replace('ws', 'http')}/v1/import`, { method: 'POST', body });
+  expect(answer.status, await answer.text()).toBe(200);
+  const db = await aClient(url);
+  expect([await db.open('own:peak', 'own').value(), store.peak('most').value()]).toEqual([4, 9]);
+});

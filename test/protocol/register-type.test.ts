@@ -10,7 +10,8 @@ import { decodeOperands } from '../../src/protocol/operand-reader.js';
 import { encodeOperands, operationOf } from '../../src/protocol/operation-codec.js';
 import { blankOperation } from '../../src/protocol/operands.js';
 import { readTarget, registerClientType, writeTarget } from '../../src/protocol/key-target.js';
-import { type CompleteType, registerType } from '../../src/protocol/register-type.js';
+import type { CompleteType } from '../../src/protocol/custom-type.js';
+import { registerType } from '../../src/protocol/register-type.js';
 
 const refused = expect.objectContaining({ code: 'TYPE_TAKEN' });
 

@@ -33,12 +33,11 @@ function operation(code: number, operands: Partial<Operation> = {}): Operation {
 
 describe('the messages of a client', () => {
   it.each([
-    { isResumed: false, exactlyOnce: true, wantsTokens: false, hasExtensions: true },
+    { isResumed: false, exactlyOnce: true, wantsTokens: false },
     {
       isResumed: true,
       exactlyOnce: false,
       wantsTokens: true,
-      hasExtensions: false,
       lastProcess: 'us-1@17',
       probe: 'a token',
     },
@@ -46,7 +45,7 @@ describe('the messages of a client', () => {
     const { handler, calls } = recorder<ClientMessageHandler>();
     const hello = { version: 1, session: 'a-session-of-length', acked: 70_000, ...properties };
     readClientMessage(encodeHello(hello), handler);
-    expect(calls).toEqual([['hello', { ...hello, followsSplits: hello.hasExtensions }]]);
+    expect(calls).toEqual([['hello', { ...hello, isOutdated: false }]]);
   });
 
   it('are refused with a code if their version is unknown', () => {

@@ -145,9 +145,3 @@ it.each([1, 2])(
     await expect.poll(async () => (await run(['verify', '--at', url])).code).toBe(0);
   },
 );
-
-it.each([1, 2])('the check of a split from %d partitions names an SDK of release 0.6', async (partitions) => {
-  const url = urlOf(await aNode({ data: await aFolder(), partitions }));
-  for (const db of [await aPreviousClient(url, RELEASE_0_6), await aClient(url)]) await db.counter('a').increment();
-  expect((await run(['upgrade-check', '--partitions', '4', '--at', url])).out).toContain('1 SDK clients are older');
-});

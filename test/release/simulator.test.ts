@@ -2,7 +2,8 @@ import { expect, it } from 'vitest';
 import { extent } from '../../property-tests/runs.js';
 import { buildOf, PREVIOUS, releaseOf } from '../../scripts/previous.js';
 import { replayCommand } from '../../scripts/seeds.js';
-import { newStatistics, runSeed } from '../../src/testing/index.js';
+import { runSeed } from '../../src/testing/simulator/run.js';
+import { newStatistics } from '../../src/testing/simulator/statistics.js';
 
 it('a simulated cluster converges while its nodes are upgraded from the previous release and back', async () => {
   const previous = await releaseOf(buildOf(PREVIOUS));

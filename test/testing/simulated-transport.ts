@@ -1,6 +1,6 @@
 /** The simulator's network as a transport, with manual time. */
 import type { Transport, TransportEvents } from '../../src/node/cluster/peers/transport.js';
-import type { TransportPair } from '../../src/testing/contracts/transport.js';
+import type { TransportPair } from './transport-contract.js';
 import { type ConnectionEnd, Network } from '../../src/testing/simulator/network.js';
 import type { Process } from '../../src/testing/simulator/process.js';
 

@@ -6,7 +6,7 @@ import { silentLog } from '../../src/node/runtime/log.js';
 import { WebSocketTransport } from '../../src/node/cluster/peers/websocket-transport.js';
 import { realTimers } from '../../src/node/runtime/timers.js';
 import type { TransportEvents } from '../../src/node/cluster/peers/transport.js';
-import { transportContract, type TransportMaker, type TransportPair } from '../../src/testing/index.js';
+import { transportContract, type TransportMaker, type TransportPair } from './transport-contract.js';
 import { openAccess } from '../node/open-access.js';
 import { type Faulty, itHolds, itIsDetected } from './contract-tests.js';
 import { SimulatedPair } from './simulated-transport.js';

@@ -88,9 +88,6 @@ export interface ServerOption {
 /** `--data none` keeps the data in memory only. */
 export const NO_DATA_FOLDER = 'none';
 
-/** The first release took all levels of pino. No message has the level trace or fatal. */
-const FORMER_LOG_LEVELS = new Map(Object.entries({ trace: 'debug', fatal: 'silent', silent: 'silent' }));
-
 export const SERVER_OPTIONS: readonly ServerOption[] = [
   {
     name: 'region',
@@ -663,8 +660,6 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     help: 'the least important messages to log: debug, info, warn or error',
     details: '`debug` also logs every attempt to dial',
     defaultText: 'info',
-    read: ([level]) => ({
-      logLevel: FORMER_LOG_LEVELS.get(level.toLowerCase()) ?? oneOf(level, ['debug', 'info', 'warn', 'error']),
-    }),
+    read: ([level]) => ({ logLevel: oneOf(level, ['debug', 'info', 'warn', 'error']) }),
   },
 ];

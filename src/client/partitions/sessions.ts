@@ -3,7 +3,7 @@
  * and its connection, they appear as one session.
  */
 import type { MerganserError } from '../../base/error.js';
-import type { Welcome } from '../../protocol/answer.js';
+import { checkFeatureLevel, type Welcome } from '../../protocol/answer.js';
 import { Op } from '../../protocol/methods.js';
 import { operationOf } from '../../protocol/operation-codec.js';
 import { joinTokens } from '../../protocol/partitions/compound-token.js';
@@ -230,7 +230,6 @@ export class Sessions implements SessionOwner {
       page: pageWithCount(this.count, this.#id),
       acked: 0,
       isResumed: false,
-      hasExtensions: true,
       probe,
       token,
     });
@@ -316,7 +315,9 @@ export class Sessions implements SessionOwner {
     this.#socket?.send(encodeRenewal(token));
   }
 
-  features(): void {}
+  features(level: number): void {
+    checkFeatureLevel(level);
+  }
 
   pong(): void {}
 

@@ -85,8 +85,6 @@ export interface Verification {
   readonly count: number;
   /** Number of cells that the repair changed here. */
   readonly repaired: number;
-  /** @deprecated Use `repaired`. */
-  readonly mended: number;
 }
 
 /** The default timeout of most waits. */
@@ -373,7 +371,7 @@ function verificationOf({ member: { node, region }, outcome }: RequestedComparis
   const result = differing.length > 0 ? 'DIFFERENT' : 'equal';
   const state = compared ? result : 'not comparable yet';
   const names = differing.slice(0, MAX_NAMES).map((name) => readableNameOf(name, readable));
-  return { node, region, state, reason, share, differing: names, count: differingCount, repaired, mended: repaired };
+  return { node, region, state, reason, share, differing: names, count: differingCount, repaired };
 }
 
 /** Describes missing writes for an error, like `eu@1700000000000 up to 42`. */

@@ -86,7 +86,9 @@ export class ReplicationWaits {
     // A wait for a token has practically no timeout here. It ends through `cancel` if the client gives up.
     const waiting: Promise<unknown> =
       token === undefined
-        ? this.#nodeWaits.fresh({ timeoutMs: FRESH_MS, signal }).then(answerOfFresh)
+        ? this.#nodeWaits
+            .fresh({ timeoutMs: FRESH_MS, signal })
+            .then(({ unreachable, reached }) => ({ unreachable, reached }))
         : this.#nodeWaits.waitForToken(token, { timeoutMs: MAX_TIMER_MS, signal });
     return unlessAborted(signal, waiting).finally(() => this.#remove(id));
   }
@@ -142,9 +144,4 @@ function queueFull(count: number, awaited: string): MerganserError {
 /** Encodes the result of a `backing` request, with pauses so that a large result does not block the node. */
 function* encodeResult(result: unknown): Steps<EncodedValue> {
   return new EncodedValue(yield* joinInSteps(yield* new ValueEncoder().encode(result)));
-}
-
-/** SDKs before 0.8 pass the whole answer on, so `reached` is sent only where it adds something. */
-function answerOfFresh({ unreachable, reached }: CatchUp): object {
-  return unreachable.length === 0 ? { unreachable } : { unreachable, reached };
 }

@@ -2,7 +2,7 @@
  * The client protocol with partitions. A client has one session per partition, and each session has a *channel*: a
  * virtual connection that carries the usual messages (../request.ts, ../answer.ts). All channels share one WebSocket.
  *
- *   1. The node refuses a plain HELLO with `partitionsRefusal`. An older client ends with that error.
+ *   1. The node refuses a plain HELLO with `partitionsRefusal`.
  *   2. The client connects again, and sends CLIENT_HELLO, followed by a HELLO. The node checks the access token.
  *   3. After the welcome, both sides send only FRAMES: any number of (kind, channel, bytes). An empty one is a ping.
  *
@@ -32,7 +32,7 @@ export const CREDIT = 4;
 /** Between nodes only. The relay answers a PING once the client has answered a ping of its WebSocket. */
 export const PING = 5;
 export const PONG = 6;
-/** From the node: a nearer copy serves the partition. Clients before 0.8 ignore it. */
+/** From the node: a nearer copy serves the partition. */
 export const NEARER = 7;
 /** From the client after NEARER: a session token. The answer names a node with a nearer copy that covers it, or is empty. */
 export const PROBE = 8;
@@ -86,7 +86,7 @@ export function pageWithCount(count: number, session: string): string {
   return `partitions-${count}-${session}`;
 }
 
-/** Earlier clients name their number only in each `Opening`. */
+/** A relay names the number only in each `Opening`. */
 export function hasOtherCount(page: string | undefined, count: number): boolean {
   return page?.startsWith('partitions-') === true && !page.startsWith(pageWithCount(count, ''));
 }

@@ -2,7 +2,7 @@
  * A *contract* is a conformance test suite for the implementations of an interface, and a *clause* is one of its tests.
  * Contracts work with any test framework:
  *
- *   for (const { law, check } of transportContract(make)) it(law, check);
+ *   for (const { law, check } of backingContract(open)) it(law, check);
  */
 export interface Clause {
   /** The requirement, as a sentence. */
@@ -33,10 +33,4 @@ export function clause<T extends Disposable>(
       }
     },
   };
-}
-
-export function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
-  if (a.length !== b.length) return false;
-  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
-  return true;
 }

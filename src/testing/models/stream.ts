@@ -7,7 +7,6 @@
  * model therefore takes the changed cells from the store. It checks that they replicate correctly; whether they are the
  * right changes is tested in test/store/streams.test.ts.
  */
-import { finish, type Steps } from '../../base/steps.js';
 import type { Value } from '../../base/value.js';
 import * as registers from '../../crdt/register/register.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
@@ -50,12 +49,6 @@ function readValue(store: Engine, key: string): StreamValue | typeof INCONSISTEN
   return { entries: entries.map(({ id, value }) => [id, value]), metadataCells: liveCells - entries.length };
 }
 
-/** Unlike `read`, changes no cell twice. The group may belong to the previous release, which lacks `deliver`. */
-function deliver(group: object): void {
-  const released = group as { readInSteps(consumer: string, limit: number): Steps<unknown> };
-  finish(released.readInSteps(CONSUMER, ENTRIES_PER_READ));
-}
-
 /**
  * Calls a random method of the stream or of its consumer group. `dice` selects the method. If that method is impossible
  * or disabled in this simulation, control falls through to the next method.
@@ -73,7 +66,8 @@ function changeAtRandom({ store, random, allows, unique }: Scene, key: string): 
   // The remaining methods add cells, so skip them once the stream has reached the simulator's size limit.
   if (isFull(store, type.stream, key)) return;
   if (dice < 45 && allows('group')) group.startAfter(ids.length > 0 ? random.pick(ids) : undefined);
-  else if (dice < 65 && group.exists() && allows('read')) deliver(group);
+  // Unlike `read`, `deliver` changes no cell twice.
+  else if (dice < 65 && group.exists() && allows('read')) group.deliver(CONSUMER, ENTRIES_PER_READ);
   else if (allows('append')) stream.append(unique());
 }
 

@@ -1,6 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Heartbeats } from '../../../src/sync/membership/heartbeats.js';
 import { DEFAULTS } from '../../../src/sync/options.js';
+import { engineOf } from '../../../src/store/engine.js';
 import { aCluster, urlOf } from '../nodes.js';
 import { RawClient } from '../frontends/redis/raw-client.js';
 
@@ -11,9 +12,9 @@ it('a peer tolerates the silence of a node during a long command, and only then'
   await client.call('WAIT', '1', '0');
   onTestFinished(() => void vi.restoreAllMocks());
   const realNow = performance.now.bind(performance);
-  const began = us!.store.dot;
+  const began = engineOf(us!.store).dot;
   // Each removed element takes 0.2 ms.
-  vi.spyOn(performance, 'now').mockImplementation(() => realNow() + (us!.store.dot - began) / 5);
+  vi.spyOn(performance, 'now').mockImplementation(() => realNow() + (engineOf(us!.store).dot - began) / 5);
   const toleratesTenSeconds: boolean[] = [];
   const noteBusy = Reflect.get(Heartbeats.prototype, 'noteBusy');
   vi.spyOn(Heartbeats.prototype, 'noteBusy').mockImplementation(function (this: Heartbeats, link, isBusy, now) {

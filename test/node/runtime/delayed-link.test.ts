@@ -55,7 +55,7 @@ function closed(socket: Socket): Promise<string> {
 describe('a delayed link', () => {
   it('opens a port also for programs that call `portTo` by its first name', async () => {
     const { link, port } = await echo();
-    const socket = await dial(await link.door(port));
+    const socket = await dial(await link.portTo(port));
     socket.write('ping');
     expect(await receive(socket, 4)).toEqual(Buffer.from('ping'));
   });

@@ -60,7 +60,7 @@ it.each([
     wire.cut();
   }
   resume();
-  if (outcome === 'gives up') await Promise.allSettled([write, db.close(0)]);
+  if (outcome === 'gives up') await Promise.allSettled([write, db.close({ signal: AbortSignal.abort() })]);
   else await write;
   await db.close();
   await vi.waitFor(() => expect(node.status().clients.connections).toBe(0));

@@ -310,7 +310,7 @@ describe('a document with more fields than `set` accepts', () => {
     const db = store();
     fill(db);
     db.replica.conflicts.add('other[field]');
-    const lists = [vi.spyOn(MapHandle.prototype, 'fields'), vi.spyOn(MapHandle.prototype, 'fieldsInSteps')];
+    const lists = [vi.spyOn(MapHandle.prototype, 'fields'), vi.spyOn(MapHandle.prototype, 'listFields')];
     expect(db.collection('calls').update('wide', { state: 'done' })).toBe(true);
     for (const spy of lists) expect(spy).not.toHaveBeenCalled();
   });

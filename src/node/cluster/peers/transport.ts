@@ -1,7 +1,7 @@
 /**
  * The interface between the driver and a transport for messages between nodes. A link is one connection to one peer,
- * identified by a number that this node assigns. All transports must pass the contract tests in merganser/testing
- * (testing/contracts/transport.ts).
+ * identified by a number that this node assigns. All transports must pass the contract tests in
+ * test/testing/transport-contract.ts.
  */
 
 /** Events of a transport. Only `writable(link, false)` may be called from within `send` or `close`. */

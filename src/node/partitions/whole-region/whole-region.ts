@@ -148,6 +148,5 @@ function combine(results: readonly Verification[]): Verification {
     differing: results.flatMap(({ differing }) => differing).slice(0, MAX_NAMES),
     count: sumOf('count'),
     repaired: sumOf('repaired'),
-    mended: sumOf('repaired'),
   };
 }

@@ -38,7 +38,7 @@ type Write = (url: string) => Promise<void>;
 function withSdk(write: (db: Awaited<ReturnType<typeof aClient>>) => Promise<unknown>): Write {
   return async (url) => {
     const db = await aClient(url);
-    atTheEnd(() => db.close(0));
+    atTheEnd(() => db.close({ signal: AbortSignal.abort() }));
     write(db).catch(() => undefined);
   };
 }

@@ -6,10 +6,10 @@
  * The two ends may run in different processes, provided that both report their events to this process. The tests do not
  * depend on timing, apart from a generous timeout.
  */
-import type { Transport, TransportEvents } from '../../node/cluster/peers/transport.js';
-import { must } from '../law-broken.js';
-import { Random } from '../random.js';
-import { type Clause, clause, sameBytes } from './contract.js';
+import type { Transport, TransportEvents } from '../../src/node/cluster/peers/transport.js';
+import { must } from '../../src/testing/law-broken.js';
+import { Random } from '../../src/testing/random.js';
+import { type Clause, clause } from '../../src/testing/contracts/contract.js';
 
 /** Two connected ends of a transport. */
 export interface TransportPair {
@@ -27,7 +27,7 @@ export interface TransportPair {
 /** Creates the two transports under test. @param events the listeners for the first and the second transport */
 export type TransportMaker = (events: readonly [TransportEvents, TransportEvents]) => Promise<TransportPair>;
 
-export interface ContractOptions {
+interface ContractOptions {
   /** Time limit for expected events in milliseconds; a minute by default. */
   readonly limitMs?: number;
 }
@@ -174,7 +174,7 @@ class TestedPair {
   expectPrefix(side: Side, link: Link, sent: readonly Uint8Array[]): void {
     const { received } = this.observed(side, link);
     must(received.length <= sent.length, 'more messages arrive than were sent');
-    const wrong = received.findIndex((bytes, i) => !sameBytes(bytes, sent[i] as Uint8Array));
+    const wrong = received.findIndex((bytes, i) => Buffer.compare(bytes, sent[i] as Uint8Array) !== 0);
     must(wrong < 0, `message ${wrong} differs from the one that was sent`);
   }
 
