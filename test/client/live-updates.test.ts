@@ -4,10 +4,11 @@ import { connect as connectTcp, createServer } from 'node:net';
 import { describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { readNodeMessage } from '../../src/protocol/answer.js';
-import { ItemCode, Op } from '../../src/protocol/methods.js';
+import { Op } from '../../src/protocol/methods.js';
 import { blankOperation } from '../../src/protocol/operands.js';
 import { BatchWriter, CLIENT_PROTOCOL, encodeHello } from '../../src/protocol/request.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
+import { receipt } from '../node/raw-client.js';
 
 /** A proxy that counts the bytes from the node. */
 async function aMeter(node) {
@@ -52,9 +53,7 @@ it('a receiver that confirms nothing gets no further values, and then only the l
     await expect.poll(() => latest, { interval: 1 }).toBe(i);
   }
   expect(values).toEqual([0, 1]);
-  const receipt = new BatchWriter(1, 0, 0);
-  receipt.item(ItemCode.receipt);
-  socket.send(receipt.finish());
+  socket.send(receipt());
   await expect.poll(() => values).toEqual([0, 1, 20]);
 });
 

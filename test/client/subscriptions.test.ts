@@ -6,6 +6,7 @@ import { BatchWriter, CLIENT_PROTOCOL, encodeHello } from '../../src/protocol/re
 import { Op } from '../../src/protocol/methods.js';
 import { blankOperation } from '../../src/protocol/operands.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
+import { receipt } from '../node/raw-client.js';
 import { Wire } from './wire.js';
 
 describe('a subscription', () => {
@@ -128,7 +129,10 @@ describe('a subscriber that does not read', () => {
     await once(socket, 'open');
     const seen: string[] = [];
     const handler = new Proxy({} as NodeMessageHandler, {
-      get: (_, name) => (id: number, value: string) => name === 'subscriptionValue' && id === 1 && seen.push(value),
+      get: (_, name) => (id: number, value: string) => {
+        if (name === 'receiptWanted') socket.send(receipt());
+        if (name === 'subscriptionValue' && id === 1) seen.push(value);
+      },
     });
     const parts: Uint8Array[] = [];
     socket.on('message', (bytes: Buffer) => readNodeMessage(bytes, handler, parts));

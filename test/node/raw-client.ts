@@ -4,6 +4,7 @@ import { vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { type NodeMessageHandler, readNodeMessage, type Welcome } from '../../src/protocol/answer.js';
 import { BatchWriter, CLIENT_PROTOCOL, encodeHello } from '../../src/protocol/request.js';
+import { ItemCode } from '../../src/protocol/methods.js';
 import { blankOperation, type Operation } from '../../src/protocol/operands.js';
 import { atTheEnd } from './nodes.js';
 
@@ -11,6 +12,13 @@ export const SESSION = 'a-session-of-some-length';
 
 type AnswerKind = keyof NodeMessageHandler;
 type Answer = readonly [kind: AnswerKind, ...rest: unknown[]];
+
+/** The message without which a node sends no further changes. */
+export function receipt(): Uint8Array {
+  const batch = new BatchWriter(1, 0, 0);
+  batch.item(ItemCode.receipt);
+  return batch.finish();
+}
 
 export class RawClient {
   readonly socket: WebSocket;
@@ -22,8 +30,10 @@ export class RawClient {
     const handler = new Proxy({} as NodeMessageHandler, {
       get:
         (_, kind) =>
-        (...rest: unknown[]) =>
-          this.answers.push([kind as AnswerKind, ...rest]),
+        (...rest: unknown[]) => {
+          this.answers.push([kind as AnswerKind, ...rest]);
+          if (kind === 'receiptWanted') socket.send(receipt());
+        },
     });
     const parts: Uint8Array[] = [];
     socket.on('error', () => undefined);
