@@ -269,10 +269,6 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     methods: {
       ...Object.fromEntries(TYPE_NAMES.map((type) => [type, [KEY]])),
       increment: [KEY, optional(SAFE), EXPIRY],
-      covers: [{ good: '', takes: () => undefined }],
-      lacking: [{ good: '', takes: () => undefined }],
-      digest: [],
-      vv: [],
       expire: [KEY, TTL],
       expireAt: [KEY, number(NOW + 1000, (n) => n >= 946_684_800_000)],
       persist: [KEY],

@@ -199,9 +199,10 @@ describe('of the database', () => {
         [`connect ${what}`, () => connect(value as string)],
         [`connect [${what}]`, () => connect([value as string])],
       ];
-      const asTime: [string, () => Promise<unknown>][] = [
-        ...settings.map((name): [string, () => Promise<unknown>] => [name, () => connect(url, { [name]: value })]),
-      ];
+      const asTime = settings.map((name): [string, () => Promise<unknown>] => [
+        name,
+        () => connect(url, { [name]: value }),
+      ]);
       const asOptions: [string, () => Promise<unknown>][] = [
         [`with ${what}`, () => connect(url, value as object)],
         [`close ${what}`, () => db.close(value as object)],

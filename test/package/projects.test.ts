@@ -72,10 +72,21 @@ describe('the types of the package', () => {
   const TYPED = `
     import { createNode, MerganserError, type MerganserNode, type NodeOptions, Store } from 'merganser';
     import { connect, type Database } from 'merganser/client';
-    import { checkLaws, type LawRun } from 'merganser/testing';
-    import { type Crdt, Handle, registerType } from 'merganser/types';
+    import { checkLaws, type LawRun, type OnStore } from 'merganser/testing';
+    import { type Crdt, Handle, NUMBERS, overwrite, registerType } from 'merganser/types';
 
-    class Own extends Handle {}
+    export class Own extends Handle {
+      put(n: number): void {
+        const { slots, self } = this.access.replica;
+        this.access.mutate(this.writableCell(), (head, dot) => overwrite(slots, head, self, dot, n, NUMBERS));
+        // @ts-expect-error: the rest of the store is hidden from a custom type
+        this.access.guard;
+      }
+    }
+    export const register = (crdt: Crdt) =>
+      registerType({ crdt, open: (access, key) => new Own(access, key, crdt.tag), remove: (own: Own) => own.put(0) });
+    // @ts-expect-error: and from its tests
+    export const hidden: OnStore<number>['perform'] = (store) => store.replica;
     export const values: unknown[] = [checkLaws, registerType, Own];
     export type Types = [Crdt, LawRun, MerganserError];
     export const results = ({ store, objects }: MerganserNode) =>

@@ -36,7 +36,7 @@ it('a type that is registered as own:peak imports the exports that call it so', 
   const { store, url } = await aNode();
   const body = '{"key":"own","type":"own:peak","value":4}\n{"key":"most","type":"peak","value":9}\n';
   const answer = await fetch(`${url.replace('ws', 'http')}/v1/import`, { method: 'POST', body });
-  expect(answer.status, await answer.text()).toBe(200);
+  expect([answer.status, await answer.text()]).toEqual([200, expect.any(String)]);
   const db = await aClient(url);
   expect([await db.open('own:peak', 'own').value(), store.peak('most').value()]).toEqual([4, 9]);
 });
