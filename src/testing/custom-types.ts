@@ -7,6 +7,7 @@ import type { Store } from '../store/api/store.js';
 import * as laws from './laws.js';
 import type { ActorOrder, Event } from './models/event.js';
 import type { Random } from './random.js';
+import * as breaks from './simulator/breaks.js';
 import * as simulator from './simulator/run.js';
 import type { Statistics } from './simulator/statistics.js';
 import * as subjects from './subjects.js';
@@ -42,7 +43,17 @@ export interface OnStore<Op> {
   readonly kinds: readonly string[];
 }
 
+/** A known bug of replication that the simulator can reintroduce. */
+export interface Break {
+  readonly bug: string;
+}
+
+/** The known bugs by name. */
+export const BREAKS: Readonly<Record<string, Break>> = breaks.BREAKS;
+
 export interface SimulationOptions {
+  /** One of BREAKS. */
+  readonly breakage?: Break | undefined;
   /** The types of the keys; by default all built-in types. */
   readonly types?: readonly string[];
   /** The number of events in the transcript of a failure; 60 by default. */
@@ -56,8 +67,8 @@ export const checkLaws: <Op>(subject: Subject<Op>, random: Random, run: laws.Law
 export const addSubject: <Op>(subject: Subject<Op>) => void = subjects.addSubject;
 
 /** Simulates the cluster of one seed, and adds to the statistics. Returns undefined if all checks pass. */
-export const runSeed: (
+export const runSeed = simulator.runSeed as (
   seed: number,
   statistics: Statistics,
   options?: SimulationOptions,
-) => simulator.Failure | undefined = simulator.runSeed;
+) => simulator.Failure | undefined;
