@@ -25,8 +25,8 @@ const NAMINGS = {
 };
 const EDITS = {
   INCR: (store) => addTo(number(store), 1n),
-  INCRBYFLOAT: (store) => store.numbers.add(KEY, undefined, parseFixed(`${number(store).text ?? 0}`), FIXED_ONE),
-  APPEND: (store) => new Strings(store).setKeepingExpiry(KEY, Buffer.from(`${number(store).text ?? ''}1`)),
+  INCRBYFLOAT: (store) => store.numbers.add(KEY, undefined, parseFixed(String(number(store).text ?? 0)), FIXED_ONE),
+  APPEND: (store) => new Strings(store).setKeepingExpiry(KEY, Buffer.from(`${String(number(store).text ?? '')}1`)),
   SETBIT: (store) => new Strings(store).editBits(KEY, Buffer.from('3'), [{ start: 6, size: 1, isOptional: true }]),
 };
 const WRITES = {
@@ -116,7 +116,7 @@ it.each([
 it.each(Object.keys(EDITS))('%s that creates a key defeats no concurrent expiry', (edit) => {
   for (const creation of [['us: SET for minutes'], [`us: ${edit}`, 'us: EXPIRE in minutes']])
     for (const steps of [creation.concat(`eu: ${edit}`), [`eu: ${edit}`, ...creation]])
-      expect(expiryAfter(steps), steps.join('; ')).toBe('minutes');
+      expect([...steps, expiryAfter(steps)]).toEqual([...steps, 'minutes']);
 });
 
 it.each(['APPEND', 'INCRBYFLOAT', 'SETBIT'])('%s does not get an expiry that had passed before it', (edit) => {
@@ -146,7 +146,11 @@ it.each(['HSET', 'INCR', 'APPEND'])('a renewal of a deleted key does not end wha
   const steps = [`us: ${write}`, 'us: EXPIRE in hours', 'meet', 'us: DEL', `us: ${write}`, 'eu: EXPIRE in minutes'];
   expect(expiryAfter(steps)).toBe('never');
   expect(expiryAfter([...steps, 'meet', `eu: ${write}`])).toBe('never');
-  if (write !== 'APPEND') expect(expiryAfter(steps.toSpliced(-1, 0, `eu: ${write}`))).toBe('never');
+});
+
+it.each(['HSET', 'INCR'])('nor does a renewal that comes with %s', (write) => {
+  const life = [`us: ${write}`, 'us: EXPIRE in hours', 'meet'];
+  expect(expiryAfter([...life, 'us: DEL', `us: ${write}`, `eu: ${write}`, 'eu: EXPIRE in minutes'])).toBe('never');
 });
 
 it.each(['HSET', 'INCR'])('what %s creates does not end at a time that had passed in another region', (write) => {
