@@ -102,32 +102,6 @@ test('a name in bytes finds the cell that was created with the same name as a st
   );
 });
 
-test('a container knows whether its children are exactly the cells after it', () => {
-  const owners = fc.array(fc.oneof({ weight: 30, arbitrary: fc.constant(true) }, fc.constant(false)), {
-    maxLength: 20,
-  });
-  fc.assert(
-    fc.property(fc.nat(17), owners, fc.nat(30), (first, rest, dropped) => {
-      const cells = new Cells();
-      const parent = cells.create(1, cells.encode('parent', 0), 0, 0);
-      const children = new Set<number>();
-      for (const [i, isChild] of [...Array<boolean>(first).fill(true), ...rest.slice(0, 2)].entries()) {
-        const above = isChild ? parent : 0;
-        const cell = cells.create(1, cells.encode(`${i}`, above), above, 0);
-        if (isChild) children.add(cell);
-      }
-      const isSmall = [...children].every((cell) => cell <= parent + 15);
-      if (children.delete(dropped)) cells.drop(dropped);
-      const areNext = isSmall && [...children].every((cell) => cell <= parent + children.size);
-      const counts = Array.from({ length: 40 }, (_, count) => count);
-      expect(counts.filter((count) => cells.hasOnlyNextChildren(parent, count))).toEqual(
-        areNext ? [children.size] : [],
-      );
-    }),
-    RUNS,
-  );
-});
-
 interface FeedStep {
   readonly kind: 'touch' | 'remove' | 'read' | 'seal';
   readonly n: number;

@@ -6,7 +6,7 @@
  * only its *policy*: the declared indexes and the expiry (policy.ts). Within this folder, a document is the number of
  * its cell.
  *
- *   write   →  handles/map.ts changes the fields; for `set`, usually the faster plain-fields.ts or register-fields.ts.
+ *   write   →  handles/map.ts changes the fields; for `set`, usually the faster register-fields.ts.
  *              That is all: a write does not know of indexes, except that unique.ts first checks unique ones.
  *   changes →  catalog.ts reads the changes feed, and lists documents and their values in the indexes. So it also
  *              covers frames of other regions, expiry, rollback and repair.
@@ -246,8 +246,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
       checkWriteSize(access, this.#catalog.documents.ifLive(found), fields, /* isUpdate */ false);
     const from = access.replica.vv.get(access.replica.self);
     // If all given fields are registers, the write cannot fail halfway, and so needs no transaction.
-    const isOverwritten = found !== NO_CELL && access.plainFields.overwrite(found, fields);
-    if (isOverwritten || this.#setRegisters(key, found, fields)) {
+    if (this.#setRegisters(key, found, fields)) {
       if (plain === NO_CELL) this.#replaceExpiry(key, time);
       else if (time !== undefined) setExpiry(access, key, map.tag, time);
       if (found !== NO_CELL) access.ids?.order.keepUnchanged(key, names, from, /* isWhole */ true);

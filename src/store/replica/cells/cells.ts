@@ -65,7 +65,6 @@ import { lastWordOf, NameBuffer, PARENT_BYTES } from './name-buffer.js';
 import {
   addAdjacent,
   adjacentWithHash,
-  areOnlyAdjacent,
   clearAdjacent,
   isAdjacent,
   mayHaveIndexedChildren,
@@ -546,12 +545,6 @@ export class Cells {
       noteIndexedChild(segment, base);
       this.#elementIndex.insert(this.#nameBuffer.hash, cell);
     }
-  }
-
-  /** Whether the children of a cell are exactly the `count` cells after it. Reads only the cell's own record. */
-  hasOnlyNextChildren(parent: number, count: number): boolean {
-    const address = this.records.addressOf(parent);
-    return areOnlyAdjacent(this.#segments[address >>> RECORDS_BITS] as Int32Array, recordAt(address), count);
   }
 
   /** Grows the index of keys in advance for `more` new cells, assuming that the fraction of keys stays the same. */

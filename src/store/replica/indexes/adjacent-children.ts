@@ -66,18 +66,6 @@ export function adjacentWithHash(words: Int32Array, record: number, hash: number
   return distances;
 }
 
-/** Whether the container has children at the distances 1 to `count`, and no others. */
-export function areOnlyAdjacent(words: Int32Array, record: number, count: number): boolean {
-  // Bit n of `unused` is set if byte n is 0.
-  let unused = 0;
-  for (let i = 0; i < BYTE_WORDS; i++) unused |= zeroBytes(words[wordAt(record, i)] as number) << (4 * i);
-  // Exactly the bytes 1 to `count` must be in use. Byte 0 must be 0, which rules out children in the hash index.
-  // For a `count` of 3, `expected` is 0b1110.
-  const expected = (2 << count) - 2;
-  const used = unused ^ 0xffff;
-  return count <= MAX_DISTANCE && used === expected;
-}
-
 /** Seven bits of the hash. The eighth bit is set, so that a fingerprint differs from 0 and 1. */
 function fingerprintOf(hash: number): number {
   return (hash & 0x7f) | 0x80;

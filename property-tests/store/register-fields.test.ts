@@ -5,8 +5,6 @@ import { Writer } from '../../src/base/bytes.js';
 import { NOT_WRITTEN, writeShortPrimitive } from '../../src/base/encoded-primitive.js';
 import { MerganserError } from '../../src/base/error.js';
 import { Engine } from '../../src/store/engine.js';
-import { PlainFields } from '../../src/store/writes/elements/plain-fields.js';
-import { Lab } from '../../test/sync/lab.js';
 import { extent, runs } from '../runs.js';
 import { RegisterFields } from '../../src/store/writes/elements/register-fields.js';
 
@@ -25,15 +23,6 @@ const primitive = fc.oneof(
 const value = fc.oneof(
   { weight: 6, arbitrary: primitive },
   fc.constantFrom([1], [2], { a: ['é'] }, { a: undefined }, Uint8Array.of(1), undefined, 1n, 'x'.repeat(9000)),
-  // The limit of the fast path is 1,000 bytes, three of which are the type and the length.
-  fc.constantFrom(
-    'x'.repeat(997),
-    'x'.repeat(998),
-    'é'.repeat(498),
-    'é'.repeat(499),
-    ['x'.repeat(995)],
-    ['x'.repeat(996)],
-  ),
 );
 const id = fc.constantFrom(...IDS);
 const field = fc.oneof(
@@ -99,80 +88,24 @@ class Subject {
 }
 
 test('set has the same results with and without its fast path', () => {
-  const overwrite = vi.spyOn(PlainFields.prototype, 'overwrite');
   const create = vi.spyOn(RegisterFields.prototype, 'prepare');
   const run = (now: number, steps: readonly Step[]): unknown[] => {
     const subject = new Subject(now);
     return steps.map((each) => subject.run(each));
   };
-  let [overwritten, created] = [0, 0];
+  let created = 0;
   fc.assert(
     fc.property(fc.constantFrom(...TIMES), fc.array(step, { maxLength: 40, size: 'max' }), (now, steps) => {
-      overwrite.mockReset();
       create.mockReset();
       const fast = run(now, steps);
       created += create.mock.results.filter((result) => result.value === true).length;
       create.mockReturnValue(false);
-      overwritten += overwrite.mock.results.filter((result) => result.value === true).length;
-      overwrite.mockReturnValue(false);
       expect(fast).toEqual(run(now, steps));
     }),
     runs(extent(15, 150)),
   );
-  overwrite.mockRestore();
   create.mockRestore();
-  expect(overwritten).toBeGreaterThan(20);
   expect(created).toBeGreaterThan(20);
-});
-
-function twoRegions(): { lab: Lab; us: Engine; eu: Engine } {
-  const lab = new Lab();
-  const [us, eu] = [lab.start('us'), lab.start('eu')];
-  lab.link(us, eu);
-  lab.run(100);
-  return { lab, us: us.store, eu: eu.store };
-}
-
-test('two regions merge the same writes with and without the fast path', () => {
-  const overwrite = vi.spyOn(PlainFields.prototype, 'overwrite');
-  const write = fc.record({ region: fc.nat(1), n: fc.nat(3), arrives: fc.boolean() });
-  const run = (writes: readonly { region: number; n: number; arrives: boolean }[]): unknown[] => {
-    const { lab, us, eu } = twoRegions();
-    const stores = [us, eu];
-    const read = (): unknown[] => stores.map((store) => [store.collection('c').get('a'), store.vv()]);
-    const seen = writes.map(({ region, n, arrives }) => {
-      stores[region]?.collection('c').set('a', { n });
-      if (arrives) lab.run(100);
-      return read();
-    });
-    lab.run(100);
-    expect(us.digest()).toBe(eu.digest());
-    return [seen, read()];
-  };
-  let overwritten = 0;
-  fc.assert(
-    fc.property(fc.array(write, { maxLength: 8, size: 'max' }), (writes) => {
-      overwrite.mockReset();
-      const fast = run(writes);
-      overwritten += overwrite.mock.results.filter((result) => result.value === true).length;
-      overwrite.mockReturnValue(false);
-      expect(fast).toEqual(run(writes));
-    }),
-    runs(extent(15, 200)),
-  );
-  overwrite.mockRestore();
-  expect(overwritten).toBeGreaterThan(0);
-});
-
-test('the fast path leaves the write of another region to the general path, which keeps its dot', () => {
-  const overwrite = vi.spyOn(PlainFields.prototype, 'overwrite');
-  const { lab, us, eu } = twoRegions();
-  us.collection('c').set('a', { n: 1 });
-  lab.run(100);
-  us.collection('c').set('a', { n: 2 });
-  eu.collection('c').set('a', { n: 3 });
-  expect(overwrite.mock.results.map((result) => result.value)).toEqual([true, false]);
-  overwrite.mockRestore();
 });
 
 test('a short primitive is written as a Writer writes it', () => {
