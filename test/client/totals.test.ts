@@ -126,15 +126,12 @@ it.each([1, 4])(
     expect(await (await fetch(`${path}&format=prometheus`)).text()).toContain(
       String.raw`merganser_totals_group_value{total="calls",figure="slow",queue="a\"\\\n"} 80`,
     );
-    expect((await ask(`${url}/v1/totals/calls?span=3`)).body.count).toBe(10);
-    expect((await ask(`${url}/v1/totals/calls?span=15m`)).body.count).toBe(0);
-    for (const conditions of ['time=09:30&span=3', 'time=morning&today=true'])
-      expect((await ask(`${url}/v1/totals/calls?${conditions}`)).body).toEqual({
-        count: 0,
-        sum: 0,
-        top: [],
-        reasons: expect.arrayContaining([expect.stringContaining('for "time"')]),
-      });
+    expect((await ask(`${url}/v1/totals/calls?span:in=3`)).body.count).toBe(10);
+    for (const name of ['time', 'format', 'value.paid'])
+      expect((await ask(`${url}/v1/totals/calls?${name}:in=a:b`)).body.count).toBe(0);
+    const options = ['span=3', 'span=15m', 'time=at', 'today=true', 'ago=1', 'values=3', 'decimal=2', 'dates=no'];
+    for (const option of [...options, 'format=mp3', 'value.paid=5'])
+      expect([option, (await ask(`${url}/v1/totals/calls?${option}`)).status]).toEqual([option, 400]);
     expect((await ask(`${url}/v1/totals/calls?today=UTC&value.paid=sum:price`)).status).toBe(400);
     const { sums } = (await db.totals('w/', { span: '2h', step: '1h' }).value()).series;
     expect(sums[0] + sums[1]).toBe(10);

@@ -52,7 +52,7 @@ const ID_LIST_PARAMETERS = { after: true, before: true, match: true, limit: true
 /** The fields in the body of `PUT ?policy`. */
 const POLICY_FIELDS = { indexes: true, unique: true, ttl: true, backing: true };
 /** The name of a parameter such as `at:gte`: a field and a comparison. */
-const COMPARISON = /^(.+):(gt|gte|lt|lte|ne|in|startsWith)$/s;
+export const COMPARISON: RegExp = /^(.+):(gt|gte|lt|lte|ne|in|startsWith)$/s;
 /**
  * Matches a parameter name that suggests a comparison in the syntax of another database: `at:neq`, `at[gte]`, `at.$gt`,
  * `at gte`, or `at>=5`, which is parsed as the name `at>`. Names of columns, such as `Cost ($)`, do not match.
