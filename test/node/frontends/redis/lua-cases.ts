@@ -48,9 +48,12 @@ export const LUA_CASES: readonly (readonly [script: string, result: Reply])[] = 
      return { isRead, cjson.decode_invalid_numbers(true) }`,
     [null, 1],
   ],
+  [failure('cjson.encode, { [11] = 1 }'), 'Cannot serialise table: excessively sparse array'],
+  ['return cjson.encode({ [10] = 1 })', `[${'null,'.repeat(9)}1]`],
   [
-    `cjson.encode_sparse_array(false); ${failure('cjson.encode, { [11] = 1 }')}`,
-    'Cannot serialise table: excessively sparse array',
+    `cjson.encode_sparse_array(true); local text = cjson.encode({ [1000] = 1 })
+     cjson.encode_sparse_array(false); return text`,
+    '{"1000":1}',
   ],
   [failure(`cjson.decode, '{"a" 1}'`), 'Expected colon but found T_NUMBER at character 6'],
   [failure(`cjson.decode, '"abc'`), 'Expected value but found unexpected end of string at character 5'],

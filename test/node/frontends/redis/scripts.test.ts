@@ -423,7 +423,6 @@ it('cjson, cmsgpack and bit have the results of Redis', async () => {
   const cases: readonly (readonly [script: string, result: Reply])[] = [
     ['cjson.encode({ 1, "a\\n/é", true, cjson.null, { a = 0.1 + 0.2 }, {} })', '[1,"a\\n\\/é",true,null,{"a":0.3},{}]'],
     ['cjson.encode({ 1, nil, 3 })', '[1,null,3]'],
-    ['cjson.encode({ [1000] = 1 })', '{"1000":1}'],
     [`cjson.decode('{"a":[1,"\\\\u00e9\\\\ud83d\\\\ude00é",null]}').a[2]`, 'é😀é'],
     [`cjson.decode('[null]')[1] == cjson.null`, 1],
     [`cjson.decode('{"__proto__":"x"}')['__proto__']`, 'x'],

@@ -24,7 +24,7 @@ export interface JsonSettings {
   readonly keepsBuffer: Switch;
 }
 
-/** The settings at the start of each script. Only `convertsSparse` differs from Redis: earlier releases had it on. */
+/** The settings at the start of each script, as in Redis. */
 export const JSON_DEFAULTS: JsonSettings = {
   encodeDepth: 1000,
   decodeDepth: 1000,
@@ -33,7 +33,7 @@ export const JSON_DEFAULTS: JsonSettings = {
   decodesInvalid: 'on',
   sparseRatio: 2,
   sparseSafe: 10,
-  convertsSparse: 'on',
+  convertsSparse: 'off',
   marksArrays: 'off',
   keepsBuffer: 'on',
 };
