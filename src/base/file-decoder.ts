@@ -1,6 +1,6 @@
 /**
- * Decodes the text of users' files and of standard input: UTF-8, or UTF-16 as Windows writes it, without the byte order
- * mark. Other encodings cannot be told apart, so the caller must name them.
+ * Decodes the text of users' files and of standard input. A byte order mark is obeyed and removed. Without one, the text
+ * is in UTF-8 unless the caller names its encoding.
  */
 import { joinBytes } from './byte-array.js';
 import { MerganserError } from './error.js';
@@ -11,14 +11,15 @@ interface Decoder {
 }
 declare const TextDecoder: new (encoding: string, options?: { fatal: boolean }) => Decoder;
 
-/** The encoding is detected from this many bytes. */
-const HEAD_BYTES = 4;
+/** The longest byte order mark. */
+const HEAD_BYTES = 3;
+const OPTION_REMEDY = 'save it as UTF-8, or name its encoding, as in --encoding windows-1252 or --encoding utf-16le';
 
 export interface Decoding {
-  /** Applies unless the file shows another encoding. */
+  /** Applies unless the file has a byte order mark. */
   readonly encoding?: string | undefined;
-  /** Ends the error message. */
-  readonly remedy?: string;
+  /** Whether the command has `--encoding`. */
+  readonly hasOption?: boolean;
   /** Whether invalid bytes become U+FFFD instead of an error. */
   readonly isLenient?: boolean;
 }
@@ -40,8 +41,13 @@ export class FileDecoder {
       this.#head = bytes;
       return '';
     }
-    const { encoding = 'utf-8', remedy = 'save it as UTF-8', isLenient = false } = this.#options;
-    const decoder = (this.#decoder ??= decoderFor(encodingOf(bytes) ?? encoding, !isLenient));
+    const { encoding, hasOption = false, isLenient = false } = this.#options;
+    const remedy = hasOption ? OPTION_REMEDY : 'save it as UTF-8';
+    const marked = this.#decoder === undefined ? markedEncodingOf(bytes) : this.#decoder.encoding;
+    // Latin letters in UTF-16 are valid UTF-8, with a zero beside each.
+    if (hasOption && (marked ?? encoding) === undefined && bytes.subarray(0, HEAD_BYTES).includes(0))
+      throw lineError(1, `the text is not in UTF-8; ${remedy}`);
+    const decoder = (this.#decoder ??= decoderFor(marked ?? encoding ?? 'utf-8', !isLenient));
     try {
       const text = decoder.decode(bytes, { stream: true }) + (isLast ? decoder.decode() : '');
       this.#line += lineBreaksIn(text);
@@ -70,10 +76,9 @@ export function lineBreaksIn(text: string): number {
   return count;
 }
 
-/** Without a byte order mark, UTF-16 shows in the zero bytes of two Latin characters. */
-function encodingOf([a, b, c, d]: Uint8Array): string | undefined {
-  if ((a === 0xff && b === 0xfe) || (a && b === 0 && c && d === 0)) return 'utf-16le';
-  if ((a === 0xfe && b === 0xff) || (a === 0 && b && c === 0 && d)) return 'utf-16be';
+function markedEncodingOf([a, b, c]: Uint8Array): string | undefined {
+  if (a === 0xff && b === 0xfe) return 'utf-16le';
+  if (a === 0xfe && b === 0xff) return 'utf-16be';
   return a === 0xef && b === 0xbb && c === 0xbf ? 'utf-8' : undefined;
 }
 

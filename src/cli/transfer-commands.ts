@@ -89,7 +89,7 @@ export function addTransferCommands(program: Command): Command[] {
         'the list of records within a JSON object, like data.calls; none: the object is one record',
       )
       .option('--keep-sums', 'import rows of totals, subtotals and units too (default: skip them)')
-      .option('--encoding <name>', 'like windows-1252 (default: UTF-8 or UTF-16)')
+      .option('--encoding <name>', 'like windows-1252 (default: UTF-8, or what a byte order mark says)')
       .option('--replace', 'replace keys that exist (default: leave them; a copy from a server always replaces them)')
       .option('--dry-run', 'check the whole file, and change nothing')
       .option('--json', 'print JSON')

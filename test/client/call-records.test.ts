@@ -1,7 +1,6 @@
 /** Files as switches write them, and repeated imports into one collection. */
 import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
-import { hashText } from '../../src/base/hash.js';
 import { sampleTarget } from '../../src/client/records/import-target.js';
 import { readRecords } from '../../src/client/records/read-records.js';
 
@@ -68,9 +67,7 @@ test('another file with the same first record loses nothing, and is imported onl
   expect(await imported(['a,b\nx,1', monday], { generateIds: true })).toHaveLength(4);
 });
 
-test('files of release 0.4 with a footer, or with ids that it read as numbers, are not imported twice', async () => {
-  const id = `${hashText('x,y,1,Totals,,1').toString(36).padStart(7, '0')}-0000001`;
-  expect(await imported(['a,b,c\nx,y,1\nTotals,,1'], {}, new Map([[id, { a: 'x' }]]))).toHaveLength(1);
+test('a file whose ids the collection has as numbers is not imported twice', async () => {
   const ids = ['1700000000.10', '1700000001.11', '1700000002.12'];
   const stored = (name) => new Map(ids.map((one) => [one, { [name]: Number(one) }]));
   await expect(imported([`uniqueid\n${ids.join('\n')}`], {}, stored('uniqueid'))).rejects.toThrow('overlaps');
@@ -91,8 +88,9 @@ test('a number that becomes text gets a note, and a boolean of JSON stays', asyn
   expect(notes.filter((note) => /as in the collection.*--type/.test(note))).toHaveLength(2);
 });
 
-test('a file that release 0.4 has imported keeps its ids', async () => {
-  const docs = new Map([[`${hashText('x,1,y,2').toString(36).padStart(7, '0')}-0000001`, { a: 'x', b: 1 }]]);
+test('a file that was imported with --generate-ids keeps its ids', async () => {
+  const docs = new Map();
+  await imported(['a,b\nx,1\ny,2'], { generateIds: true }, docs);
   expect(await imported(['a,b\nx,1\ny,2'], {}, docs)).toHaveLength(2);
 });
 

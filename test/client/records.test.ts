@@ -32,7 +32,7 @@ test.each(
     'two members of gzip': Buffer.concat([gzipSync(CSV.slice(0, 30)), gzipSync(CSV.slice(30))]),
     'an envelope': JSON.stringify({ count: 2, data: DOCS }),
     'UTF-16': Buffer.from(`\uFEFF${CSV}`, 'utf16le'),
-    'UTF-16 BE without a BOM': Buffer.from(CSV, 'utf16le').swap16(),
+    'UTF-16 BE': Buffer.from(`\uFEFF${CSV}`, 'utf16le').swap16(),
     'semicolons and decimal commas': `sep=;\n${CSV.replaceAll(',', ';').replace('1234.50', '1.234,50')}`,
     'a title and empty rows': `Customers by name, id\n,,,,,\n${CSV.replace('true\n', 'TRUE\n\n,,,,,\n')}\n`,
     'a JSON array': JSON.stringify(DOCS, null, 2),
@@ -40,6 +40,13 @@ test.each(
   }),
 )('%s gives the same records', async (_, content) => {
   expect(await docsIn(content)).toEqual(DOCS);
+});
+
+test.each(['utf-16le', 'utf-16be'])('%s without a byte order mark needs --encoding', async (encoding) => {
+  const content = Buffer.from('id,n\na,1', 'utf16le');
+  if (encoding === 'utf-16be') content.swap16();
+  await expect(docsIn(content)).rejects.toThrow(/line 1: .*--encoding/);
+  expect(await docsIn(content, { encoding })).toEqual([{ id: 'a', n: 1 }]);
 });
 
 test.each([

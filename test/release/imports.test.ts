@@ -56,7 +56,7 @@ it.each([
   ['broken formulas', 'queue,wait\nSales,#REF!\nHelp,2'],
   ['the Strict format', aWorkbook({ a: rowOf(['at'], 0) + STRICT.join('') })],
   ['long durations', aWorkbook({ a: [['talk'], [[2, ELAPSED]], [[1000.123_456_79, ELAPSED]], [[3, ELAPSED]]] })],
-])('a file with %s, which 0.8 may have misread, is imported only once', async (_, content) => {
+])('a file with %s is imported only once', async (_, content) => {
   for (const first of [previous.readRecords, readRecords]) {
     const docs = new Map();
     expect(await importWith(first, Buffer.from(content), docs)).toBeGreaterThan(0);

@@ -3,25 +3,25 @@
  * records up to it. So the ids have the order of the file, and stay the same when it grows at its end.
  */
 import { describeValue } from '../../base/argument.js';
+import type { MerganserError } from '../../base/error.js';
 import { lineError } from '../../base/file-decoder.js';
-import type { FileRecord, FormerTexts, RecordOptions } from './record-format.js';
+import { otherReadingOf } from './earlier-readings.js';
+import type { FileRecord, RecordOptions } from './record-format.js';
 import { numberedId, shortHash } from './record-ids.js';
 
 /** A time with seconds. Without one, different events can well have equal records. */
 const MOMENT = /\d:\d\d:\d\d|\b1\d{9}(?:\d{3})?\b/;
 /** This many records that the collection has under other ids show that two files overlap. */
 const OVERLAP = 3;
-/** An index beyond `formerContents`. */
-const THIS_RELEASE = 2;
 
 export class GeneratedIds {
   readonly #options: RecordOptions;
   /** The ids of sampled documents, by their content. */
   readonly #known: Map<string, string>;
-  /** Release 0.4 used the numbers that the formats give. A file that was imported with them keeps them. */
+  /** Whether the ids are the numbers that the formats give. A file that was imported with them keeps them. */
   #keepsNumbers: boolean | undefined;
-  /** The releases whose texts have given the ids so far, as indexes of `formerContents`. */
-  #releases: readonly number[] = [0, 1, THIS_RELEASE];
+  /** Whether the collection has all records so far. */
+  #isKnown = true;
   #first: string | undefined;
   #chain = '';
   #count = 0;
@@ -36,14 +36,14 @@ export class GeneratedIds {
   }
 
   /** Takes the next records of the file. Errors: BAD_ARGUMENT if they would be imported twice. */
-  async assign(records: readonly FileRecord[]): Promise<readonly FileRecord[]> {
+  async assign(records: readonly FileRecord[], isSheet: boolean): Promise<readonly FileRecord[]> {
     const [first] = records;
     if (first?.content === undefined) return records;
     const { onNote } = this.#options;
     const isStart = this.#keepsNumbers === undefined;
     const chained: string[] = [];
-    for (const { content = '', formerContents, isSum } of records) {
-      const id = this.#next(formerContents === undefined ? content : await this.#chooseText(content, formerContents));
+    for (const { content = '', isSum } of records) {
+      const id = this.#next(content);
       if (isSum !== true) chained.push(id);
     }
     this.#keepsNumbers ??=
@@ -51,6 +51,7 @@ export class GeneratedIds {
     const assigned = records
       .filter(({ isSum }) => isSum !== true)
       .map(({ line, id, doc }, i) => ({ line, id: this.#keepsNumbers === true ? id : (chained[i] as string), doc }));
+    if (isSheet && this.#options.generateIds !== true) await this.#checkSheet(assigned, isStart);
     if (isStart)
       onNote?.(
         `the ids are generated, beginning with ${assigned[0]?.id}; --id COLUMN or --id A,B takes them from the records`,
@@ -64,20 +65,6 @@ export class GeneratedIds {
     return content !== undefined && ((await this.#has(this.#idAfter(content))) || (await this.#has(id)));
   }
 
-  /** Up to a record whose texts differ, all releases give the same ids. There, the collection shows which one was used. */
-  async #chooseText(content: string, former: FormerTexts): Promise<string> {
-    const textIn = (release: number): string => former[release] ?? content;
-    // By default, the present release, or else the latest one that is left.
-    let chosen = textIn(this.#releases.includes(THIS_RELEASE) ? THIS_RELEASE : (this.#releases[0] as number));
-    for (const text of new Set(this.#releases.map(textIn)))
-      if (text !== chosen && (await this.#has(this.#idAfter(text)))) {
-        chosen = text;
-        break;
-      }
-    this.#releases = this.#releases.filter((release) => textIn(release) === chosen);
-    return chosen;
-  }
-
   async #has(id: string): Promise<boolean> {
     return (await this.#options.target?.firstId(id)) === id;
   }
@@ -85,14 +72,38 @@ export class GeneratedIds {
   /** Whether an earlier file only begins like this one: it has another record where this one has its first new one. */
   async #isOtherFile(ids: readonly string[]): Promise<boolean> {
     if (this.#options.generateIds === true) return true;
+    const known = await this.#countKnown(ids);
+    return known > 0 && (await this.#otherInPlaceOf(ids[known])) !== undefined;
+  }
+
+  /** The collection has either all ids of a chain up to one, or none. */
+  async #countKnown(ids: readonly string[]): Promise<number> {
     let [known, end] = [0, ids.length];
     while (known < end) {
       const middle = (known + end) >>> 1;
       if (await this.#has(ids[middle] as string)) known = middle + 1;
       else end = middle;
     }
-    if (known === 0 || known === ids.length) return false;
-    return (await this.#options.target?.firstId((ids[known] as string).replace(/-\w+$/, ''))) !== undefined;
+    return known;
+  }
+
+  /** The id that the collection has with the same first record and the same number. */
+  async #otherInPlaceOf(id: string | undefined): Promise<string | undefined> {
+    return id === undefined ? undefined : this.#options.target?.firstId(id.replace(/-\w+$/, ''));
+  }
+
+  /** Errors: BAD_ARGUMENT if an earlier import gave these rows other ids. */
+  async #checkSheet(records: readonly FileRecord[], isStart: boolean): Promise<void> {
+    const other = isStart ? otherReadingOf(records, this.#options.target?.sample ?? []) : undefined;
+    if (other !== undefined && !(await this.#has(other.record.id))) throw otherIds(other.record, other.storedId);
+    if (this.#keepsNumbers === true || !this.#isKnown) return;
+    const known = await this.#countKnown(records.map(({ id }) => id));
+    const firstNew = records[known];
+    if (firstNew === undefined) return;
+    this.#isKnown = false;
+    // Different files can begin with the same row of units.
+    const storedId = isStart && known === 0 ? undefined : await this.#otherInPlaceOf(firstNew.id);
+    if (storedId !== undefined) throw otherIds(firstNew, storedId);
   }
 
   #idAfter(content: string): string {
@@ -125,6 +136,13 @@ export class GeneratedIds {
       );
     }
   }
+}
+
+function otherIds({ line }: FileRecord, storedId: string): MerganserError {
+  return lineError(
+    line,
+    `an earlier import read this row differently, as ${describeValue(storedId)}, so the rows would get other ids and be stored twice; import the file into a new collection, or pass --generate-ids if it is another file`,
+  );
 }
 
 function textOf(doc: FileRecord['doc']): string {

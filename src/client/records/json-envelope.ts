@@ -13,7 +13,7 @@ type Doc = FileRecord['doc'];
 interface List {
   readonly path: string;
   readonly size: number;
-  /** Whether it is an array directly in the file's object, the only kind that release 0.8 looked for. */
+  /** Whether it is an array directly in the file's object. */
   readonly isTopArray: boolean;
 }
 

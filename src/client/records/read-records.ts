@@ -16,7 +16,7 @@ import { GeneratedIds } from './generated-ids.js';
 const SAMPLE_CHARACTERS = 1 << 19;
 /** It would be read as a table of one column. */
 const JSON_BELOW_REMARK = /^(?:(?:\/\/|\/\*|#|```).*(?:\r?\n|\r(?!\n))){1,20}\s*(?:\[\s*)?\{\s*"/;
-/** Release 0.8 misread some files. Reading them rightly into the same collection would make a second copy. */
+/** Another reading of the same file has other ids, and would make a second copy. */
 const IMPORTED_BEFORE = 'the collection already has this file as';
 const BATCH_RECORDS = 1000;
 /** A repeated id is found within each run of this many records. */
@@ -36,13 +36,14 @@ export async function* readRecords(
   for await (const [text, isLast, isSheet] of textsIn(decompressed(bytes), options, sheetRows)) {
     if (isSheet) format ??= new TableRecords(text, options, sheetRows);
     format ??= await formatOf(text, isLast, options, ids);
-    let found = format.read(text, isLast);
+    const found = format.read(text, isLast);
     const { asOneRecord } = format;
-    if (asOneRecord !== undefined && (await ids.hasAsFirst(asOneRecord))) {
-      options.onNote?.(`${IMPORTED_BEFORE} one record, so it is read as one again; --path reads a list within it`);
-      found = [asOneRecord];
-    }
-    const records = (await ids.assign(found)).filter(({ isSum }) => isSum !== true);
+    if (asOneRecord !== undefined && (await ids.hasAsFirst(asOneRecord)))
+      throw new MerganserError(
+        'BAD_ARGUMENT',
+        `${IMPORTED_BEFORE} one record; import its records into a new collection, or pass --path none`,
+      );
+    const records = (await ids.assign(found, isSheet)).filter(({ isSum }) => isSum !== true);
     for (const { id, line } of records) {
       const first = lineOfId.get(id);
       if (first !== undefined)
@@ -67,13 +68,12 @@ async function formatOf(
   if (/^\s*(?:\{|\[\s*(?:[[\]{"\d]|$))/.test(sample)) return new JsonRecords(sample, options);
   refusePath(options);
   if (!hasQuotedLines(sample, options)) return new TableRecords(sample, options);
-  const former = firstOfOneColumn(sample, isLast);
-  if (former === undefined || !(await ids.hasAsFirst(former))) return new QuotedLines(sample, options);
-  options.onNote?.(`${IMPORTED_BEFORE} one column, so it is read as one again; a new collection gets all columns`);
-  return new TableRecords(sample, options);
+  const first = firstOfOneColumn(sample, isLast);
+  if (first === undefined || !(await ids.hasAsFirst(first))) return new QuotedLines(sample, options);
+  throw new MerganserError('BAD_ARGUMENT', `${IMPORTED_BEFORE} one column; import it into a new collection`);
 }
 
-/** The first record that release 0.8 made of quoted lines; undefined if it refused them. */
+/** The first record of quoted lines if they keep their quotes; undefined if they are no table then. */
 function firstOfOneColumn(sample: string, isLast: boolean): FileRecord | undefined {
   try {
     return new TableRecords(sample, {}).read(sample, isLast)[0];
@@ -156,10 +156,7 @@ async function* prepended(first: Uint8Array, rest: AsyncIterable<Uint8Array>): A
 }
 
 async function* decoded(bytes: AsyncIterable<Uint8Array>, { encoding }: RecordOptions): AsyncGenerator<string> {
-  const decoder = new FileDecoder({
-    encoding,
-    remedy: 'save it as UTF-8, or name its encoding, as in --encoding windows-1252',
-  });
+  const decoder = new FileDecoder({ encoding, hasOption: true });
   for await (const chunk of bytes) yield decoder.decode(chunk, false);
   yield decoder.decode(new Uint8Array(), true);
 }

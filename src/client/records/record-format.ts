@@ -19,7 +19,7 @@ export interface RecordOptions {
   readonly generateIds?: boolean | undefined;
   /** The names of the columns, for a table without a header. */
   readonly columns?: readonly string[] | undefined;
-  /** The encoding of a file that is neither UTF-8 nor UTF-16, such as `windows-1252`. */
+  /** The encoding of a file that is not UTF-8 and has no byte order mark, such as `windows-1252`. */
   readonly encoding?: string | undefined;
   /** The name or the number of a sheet of a workbook; by default, the one with the most rows. */
   readonly sheet?: string | undefined;
@@ -49,14 +49,9 @@ export interface FileRecord {
   readonly doc: Readonly<Record<string, unknown>>;
   /** For a record without an id of its own: its text, from which generated-ids.ts makes one. */
   readonly content?: string;
-  /** Its texts in earlier releases, newest first; undefined where that is `content`. */
-  readonly formerContents?: FormerTexts | undefined;
-  /** A row of sums or units is no record, but has its place among the generated ids, as in earlier releases. */
+  /** A row of sums or units is no record, but has its place among the generated ids. */
   readonly isSum?: boolean;
 }
-
-/** By release: 0.8, then 0.7. */
-export type FormerTexts = readonly (string | undefined)[];
 
 /** The first cell of those that are merged down. */
 export interface MergedCell {
@@ -66,15 +61,12 @@ export interface MergedCell {
 }
 
 /** What a workbook knows of a row beyond its texts, by the line of the row. */
-export type SheetRows = Map<
-  number,
-  { readonly isSum: boolean; readonly merged: readonly MergedCell[]; readonly former: FormerTexts | undefined }
->;
+export type SheetRows = Map<number, { readonly isSum: boolean; readonly merged: readonly MergedCell[] }>;
 
 export interface RecordFormat {
   /** Takes the next text, and returns further records. Errors: BAD_ARGUMENT. */
   read(text: string, isLast: boolean): FileRecord[];
-  /** After `read` has taken a JSON object apart: the one record that release 0.8 made of it. */
+  /** After `read` has taken a JSON object apart: the record that `--path none` makes of it. */
   readonly asOneRecord?: FileRecord | undefined;
 }
 

@@ -6,7 +6,6 @@ import { cellText, contentOf, type Row, rowsIn } from './csv.js';
 import {
   DEFAULT_ID,
   type FileRecord,
-  type FormerTexts,
   MAX_RECORD_CHARACTERS,
   type RecordFormat,
   type RecordOptions,
@@ -34,7 +33,6 @@ interface Layout {
 /** A row as its reader sees it. */
 interface SeenRow extends Pick<Row, 'line' | 'cells'> {
   readonly written: readonly string[];
-  readonly former: FormerTexts | undefined;
   readonly isSum: boolean;
 }
 
@@ -96,15 +94,15 @@ export class TableRecords implements RecordFormat {
       this.#options.onNote?.(`${this.#sums - NAMED_SUMS} further rows have sums, and are skipped`);
     return data.map((row) => {
       const layout = (this.#layout ??= this.#layoutOf(data, whole));
-      const { line, isSum, written, former } = row;
+      const { line, isSum, written } = row;
       const { id, doc } = isSum ? { id: layout.nextId?.() ?? '', doc: {} } : this.#recordOf(row, layout);
       if (layout.nextId === undefined) return isSum ? { line, id, doc, isSum } : { line, id, doc };
-      return { line, id, doc, isSum, content: contentOf(written), formerContents: former };
+      return { line, id, doc, isSum, content: contentOf(written) };
     });
   }
 
   #seen(row: Row): SeenRow {
-    const { isSum: isKnownSum = false, merged = [], former } = this.#sheetRows?.get(row.line) ?? {};
+    const { isSum: isKnownSum = false, merged = [] } = this.#sheetRows?.get(row.line) ?? {};
     this.#sheetRows?.delete(row.line);
     const cells = withMerged(row.cells, merged, this.#header, this.#options, (name) =>
       this.#note(
@@ -118,7 +116,7 @@ export class TableRecords implements RecordFormat {
         row,
         `the row has sums, and is skipped${this.#sums === 1 ? '; --keep-sums imports such rows' : ''}`,
       );
-    return { line: row.line, cells, written: row.cells, former, isSum };
+    return { line: row.line, cells, written: row.cells, isSum };
   }
 
   #isData(row: Row, next: Row | undefined): boolean {

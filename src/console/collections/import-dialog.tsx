@@ -19,7 +19,7 @@ const SETTINGS = [
   ['id', 'Id fields (--id)', 'id, or generated; or several, as in a,b'],
   ['columns', 'Columns (--columns)', 'from the header; or a,b if there is none'],
   ['decimal', 'Decimal mark (--decimal)', 'detected; or point, comma'],
-  ['encoding', 'Encoding (--encoding)', 'detected; or windows-1252'],
+  ['encoding', 'Encoding (--encoding)', 'UTF-8; or windows-1252'],
   ['sheet', 'Sheet (--sheet)', 'of .xlsx: the one with the most rows'],
   ['table', 'Table (--table)', 'of .xlsx: the largest; or a name, or B3:F90'],
   ['path', 'Path (--path)', 'in a JSON object: detected; or data.calls, or none'],

@@ -7,7 +7,7 @@ import papa from 'papaparse';
 import { describeValue } from '../../../base/argument.js';
 import { DAY_MS } from '../../../base/calendar.js';
 import { MerganserError } from '../../../base/error.js';
-import { contentOf, lineEndsIn } from '../csv.js';
+import { lineEndsIn } from '../csv.js';
 import type { MergedCell, RecordOptions, SheetRows } from '../record-format.js';
 import { listNames } from '../record-ids.js';
 import { describeGaps } from './sheet-gaps.js';
@@ -30,10 +30,9 @@ export async function* csvOfWorkbook(
 ): AsyncGenerator<string> {
   const workbook = await readWorkbook(bytes);
   const sheet = chooseSheet(workbook.sheets, options);
-  const { isRead, isLargest, firstColumn = 0 } = chooseTable(sheet, options);
+  const { isRead, firstColumn = 0 } = chooseTable(sheet, options);
   const sums = sumRowsOf(sheet, isRead);
   const textsOf = textsIn(sheet.rows, workbook, options, isRead);
-  const formerTexts = await formerTextsIn(sheet, workbook, options, isRead, isLargest);
   for (const note of describeGaps(sheet, workbook.needsCalculation, isRead)) options.onNote?.(note);
   const merges = (sheet.merges ?? []).filter(({ startRow, endRow }) => endRow > startRow);
   merges.sort((a, b) => b.startRow - a.startRow);
@@ -42,9 +41,8 @@ export async function* csvOfWorkbook(
   for (const y of sheet.rows.keys()) {
     const cells = textsOf(y);
     for (const [column, { endRow }] of open) if (endRow < y) open.delete(column);
-    const [isSum, former] = [sums.has(y), formerTexts?.map((of) => of && contentOf(of(y)))];
-    if (isSum || open.size > 0 || former !== undefined)
-      details.set(line, { isSum, merged: [...open.values()], former });
+    const isSum = sums.has(y);
+    if (isSum || open.size > 0) details.set(line, { isSum, merged: [...open.values()] });
     while ((merges.at(-1)?.startRow ?? Infinity) <= y) {
       const { startCol: column, endRow } = merges.pop() as Area;
       const text = cells[column] ?? '';
@@ -85,11 +83,9 @@ function chooseSheet(sheets: readonly Sheet[], { sheet, table, onNote }: RecordO
 }
 
 type IsRead = (row: number, column: number) => boolean;
-const ALL: IsRead = () => true;
 
 interface Choice {
   readonly isRead: IsRead;
-  readonly isLargest: boolean;
   /** The column that `--columns` names first. */
   readonly firstColumn?: number;
 }
@@ -108,11 +104,10 @@ function chooseTable(sheet: Sheet, { table, columns, onNote }: RecordOptions): C
       );
     return {
       isRead: (y, x) => isWithin(area, y, x),
-      isLargest: largest !== undefined && isSame(largest.name, table),
       firstColumn: columns === undefined ? 0 : area.startCol,
     };
   }
-  if (largest === undefined || others.length === 0 || columns !== undefined) return { isRead: ALL, isLargest: true };
+  if (largest === undefined || others.length === 0 || columns !== undefined) return { isRead: () => true };
   onNote?.(
     `the sheet has several tables, and the records are those of ${describeValue(largest.name)}, which has the most rows; --table chooses a range or another: ${listNames(names.slice(1))}`,
   );
@@ -120,7 +115,6 @@ function chooseTable(sheet: Sheet, { table, columns, onNote }: RecordOptions): C
   const isBeside = (x: number): boolean => !isWithin(largest, largest.startRow, x);
   return {
     isRead: (y, x) => (isBeside(x) ? isOther[x] !== true && y >= largest.startRow : isWithin(largest, y, x)),
-    isLargest: true,
   };
 }
 
@@ -140,47 +134,6 @@ function textsIn(rows: Sheet['rows'], { dayZero }: Workbook, { decimal }: Record
     return decimal === 'comma' ? text.replace('.', ',') : text;
   };
   return (y) => (rows[y] ?? []).slice(0, width).map((cell, x) => (isRead(y, x) ? textOf(cell, x) : ''));
-}
-
-/** The rows as releases 0.8 and 0.7 read them, on which their generated ids depend. Undefined where they are the same. */
-async function formerTextsIn(
-  sheet: Sheet,
-  workbook: Workbook,
-  options: RecordOptions,
-  isRead: IsRead,
-  isLargest: boolean,
-): Promise<(Texts | undefined)[] | undefined> {
-  const differs = sheet.rows.some((row) => row.some((cell) => cell instanceof SheetTime));
-  const rows = differs ? sheet.rows.map((row) => row.map(formerCell)) : sheet.rows;
-  const of08 = differs ? textsIn(rows, workbook, options, isRead) : undefined;
-  const of07 = (isLargest ? await textsOf07({ ...sheet, rows }, workbook, options, isRead) : undefined) ?? of08;
-  return of07 && [of08, of07];
-}
-
-/** Both passed on a time in ISO 8601 as text, and took a long duration for a date. */
-function formerCell(cell: CellValue): CellValue {
-  return cell instanceof SheetTime ? (cell.written ?? new Date(cell)) : cell;
-}
-
-/** Release 0.7 read all tables, and rounded times down. Undefined if the texts are those of 0.8. */
-async function textsOf07(
-  sheet: Sheet,
-  workbook: Workbook,
-  options: RecordOptions,
-  isRead: IsRead,
-): Promise<Texts | undefined> {
-  const mayDiffer = (cell: CellValue | undefined): boolean => cell instanceof Date && cell.getTime() % 10 !== 0;
-  if (!sheet.rows.some((row) => row.some(mayDiffer)))
-    return isRead === ALL ? undefined : textsIn(sheet.rows, workbook, options, ALL);
-  const rows = (await workbook.withoutFormats(sheet)).map((row) => row.map(formerCell));
-  const isOf1904 = workbook.dayZero === LIBRARY_DAY_ZERO;
-  for (const [y, row] of rows.entries())
-    for (const [x, days] of row.entries()) {
-      if (!(sheet.rows[y]?.[x] instanceof Date)) continue;
-      const ms = Math.floor((Number(days) + (isOf1904 ? 1462 : 0) - 25_569) * DAY_MS);
-      row[x] = new Date(((ms + 1) % 10 === 0 ? ms + 1 : ms) - workbook.dayZero + LIBRARY_DAY_ZERO);
-    }
-  return textsIn(rows, workbook, options, ALL);
 }
 
 function isDuration(time: Date): boolean {

@@ -23,13 +23,10 @@ const BUILT_IN_ELAPSED = '46';
 /** Like the library's dates, it counts from `LIBRARY_DAY_ZERO`. */
 export class SheetTime extends Date {
   readonly isDuration: boolean;
-  /** The text in ISO 8601, if the cell has one. Release 0.8 passed it on as it is. */
-  readonly written: string | undefined;
 
-  constructor(sinceDayZero: number, isDuration: boolean, written?: string) {
+  constructor(sinceDayZero: number, isDuration: boolean) {
     super(LIBRARY_DAY_ZERO + Math.round(sinceDayZero));
     this.isDuration = isDuration;
-    this.written = written;
   }
 }
 
@@ -64,12 +61,12 @@ export function timeOf(marked: string, dayZero: number): SheetTime | string {
   if (isElapsed && Number.isFinite(Number(text))) return new SheetTime(Number(text) * DAY_MS, true);
   const [duration, sign, days = '0', ...parts] = ISO_DURATION.exec(text) ?? [];
   if (duration !== undefined)
-    return new SheetTime((sign === undefined ? 1 : -1) * (Number(days) * DAY_MS + msOf(parts)), true, text);
+    return new SheetTime((sign === undefined ? 1 : -1) * (Number(days) * DAY_MS + msOf(parts)), true);
   const [time, date, ...clock] = ISO_TIME.exec(text) ?? [];
   // Excel prints its binary error, as in 15:59:59.99999979, which `SheetTime` rounds away.
   const sinceDayZero = (date === undefined ? 0 : Date.parse(date) - dayZero) + msOf(clock);
   if (time === undefined || Number.isNaN(sinceDayZero)) return text;
-  return new SheetTime(sinceDayZero, isElapsed || date === undefined, text);
+  return new SheetTime(sinceDayZero, isElapsed || date === undefined);
 }
 
 function msOf([hours = '0', minutes = '0', seconds = '0']: readonly (string | undefined)[]): number {

@@ -12,8 +12,6 @@ export interface Workbook {
   readonly dayZero: number;
   /** Whether the program that wrote it asks the reader to compute all formulas. */
   readonly needsCalculation: boolean;
-  /** Parses a sheet again, with its dates as numbers of days. */
-  withoutFormats(sheet: Sheet): Promise<Sheet['rows']>;
 }
 
 const MAX_BYTES = 200e6;
@@ -39,7 +37,6 @@ export async function readWorkbook(bytes: AsyncIterable<Uint8Array>): Promise<Wo
       sheets: await parse(parts, dayZero),
       dayZero,
       needsCalculation: /fullCalcOnLoad="(?:1|true)"/.test(settings),
-      withoutFormats: async ({ name }) => (await parse(partsOf(packed, false), dayZero, [name]))[0]?.rows ?? [],
     };
   } catch (error) {
     if (error instanceof MerganserError) throw error;
@@ -47,7 +44,7 @@ export async function readWorkbook(bytes: AsyncIterable<Uint8Array>): Promise<Wo
   }
 }
 
-async function parse({ files, workbook }: Parts, dayZero: number, names: string[] = []): Promise<Sheet[]> {
+async function parse({ files, workbook }: Parts, dayZero: number): Promise<Sheet[]> {
   // The library requires these parts, but needs only the way to the workbook.
   const root = {
     '[Content_Types].xml': strToU8('<Types/>'),
@@ -57,7 +54,7 @@ async function parse({ files, workbook }: Parts, dayZero: number, names: string[
   };
   // The library would unpack ten times as much.
   const archive = zipSync({ ...files, ...root }, { level: 0 });
-  const { sheets } = await readXlsx(archive, { dateSystem: '1904', sheets: names });
+  const { sheets } = await readXlsx(archive, { dateSystem: '1904' });
   for (const { cells = [], rows } of sheets) {
     // The error of a formula is no value.
     for (const [address, { type }] of cells) {
@@ -87,10 +84,10 @@ async function contentOf(bytes: AsyncIterable<Uint8Array>): Promise<Uint8Array> 
   return new Uint8Array(await new Blob(chunks).arrayBuffer());
 }
 
-function partsOf(packed: Uint8Array, hasFormats = true): Parts {
+function partsOf(packed: Uint8Array): Parts {
   const parts = unpackParts(packed, checkSize);
   if (parts === undefined) throw refusal('the file is an archive, or a workbook that is not .xlsx');
-  const files = Object.fromEntries(Object.entries(parts.files).filter(([name]) => hasFormats || !STYLES.test(name)));
+  const { files } = parts;
   const [, styles] = Object.entries(files).find(([name]) => STYLES.test(name)) ?? [];
   const elapsedStyles = elapsedStylesIn(new TextDecoder().decode(styles));
   let cells = 0;
@@ -106,7 +103,7 @@ function partsOf(packed: Uint8Array, hasFormats = true): Parts {
           .replaceAll(TEXT_FORMULA_WITHOUT_VALUE, '');
     if (plain !== xml) files[name] = new TextEncoder().encode(plain);
   }
-  return { files, workbook: parts.workbook };
+  return parts;
 }
 
 /** The library fails at a sheet of another kind. As a worksheet, it is empty. */
