@@ -68,6 +68,13 @@ const commandLineOnce: Plugin = {
   },
 };
 
+/** Jest loads the CommonJS files, and with jsdom it hides these two globals. A `require` would break bundlers for browsers. */
+function textCodersFor({ moduleIds }: Rolldown.RenderedChunk): string {
+  return moduleIds.some((id) => /[\\/]base[\\/]text\.js$/.test(id))
+    ? "const { TextEncoder, TextDecoder } = globalThis.process?.getBuiltinModule?.('util') ?? globalThis;"
+    : '';
+}
+
 /** The same code as CommonJS and as ES modules. @param groups the modules that share a file */
 export function outputsWith(groups: Rolldown.CodeSplittingGroup[]): Rolldown.OutputOptions[] {
   const outputWith = (extension: string): Rolldown.OutputOptions => ({
@@ -84,7 +91,7 @@ export function outputsWith(groups: Rolldown.CodeSplittingGroup[]): Rolldown.Out
     minifyInternalExports: false,
   });
   return [
-    { ...outputWith('cjs'), format: 'cjs', strict: true, dynamicImportInCjs: false },
+    { ...outputWith('cjs'), format: 'cjs', strict: true, dynamicImportInCjs: false, intro: textCodersFor },
     { ...outputWith('js'), format: 'es', polyfillRequire: false },
   ];
 }

@@ -4,10 +4,10 @@
  *
  * A test compares the methods with the prototypes, so that new methods must be added here.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
 import { Engine } from '../../src/store/engine.js';
-import { deepEqual } from '../../src/testing/equal.js';
 import { HOSTILE, THROWS } from '../../test/hostile-values.js';
 import { replicate } from './exchange.js';
 import { type Method, methodsOf, NOW, type Subject, SUBJECTS } from './methods.js';
@@ -90,7 +90,7 @@ function faultOf(store: Engine, target: object, method: string, { operands, isVa
     return String(error);
   }
   // A refusal for lack of rights records a request for more, which is a write.
-  if (code !== undefined && code !== 'INSUFFICIENT_RIGHTS' && !deepEqual(stateOf(store), before))
+  if (code !== undefined && code !== 'INSUFFICIENT_RIGHTS' && !isDeepStrictEqual(stateOf(store), before))
     return `${code} changed the store`;
   const isRefused = code !== undefined && !UNRELATED_CODES.has(code);
   return isRefused === (isValid ?? !isRefused) ? (code ?? 'accepted') : undefined;

@@ -4,6 +4,7 @@
  * after their deletion. Indexes come and go meanwhile. Snapshots keep showing what they showed first. A unique index
  * refuses exactly the writes that the scan shows to add a duplicate.
  */
+import { isDeepStrictEqual } from 'node:util';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { listAll } from '../../src/base/steps.js';
@@ -13,7 +14,6 @@ import type { Query, Scalar } from '../../src/store/features/collections/query.j
 import type { SnapshotCollection } from '../../src/store/features/collections/snapshot-collection.js';
 import { MerganserError } from '../../src/base/error.js';
 import type { Engine } from '../../src/store/engine.js';
-import { deepEqual } from '../../src/testing/equal.js';
 import { Random } from '../../src/testing/random.js';
 import { code } from '../../test/error-code.js';
 import { Lab, type LabNode } from '../../test/sync/lab.js';
@@ -54,9 +54,9 @@ interface Live {
 function isCurrent({ collection, query, result }: Live): boolean {
   const found = collection.find(query);
   if (found.length !== result.size) return false;
-  if (query.limit === undefined) return found.every(({ id, doc }) => deepEqual(doc, result.get(id)));
+  if (query.limit === undefined) return found.every(({ id, doc }) => isDeepStrictEqual(doc, result.get(id)));
   // Of documents with the same value, a limit may choose any.
-  return [...result].every(([id, doc]) => deepEqual(doc, collection.get(id)));
+  return [...result].every(([id, doc]) => isDeepStrictEqual(doc, collection.get(id)));
 }
 
 class World {
@@ -186,7 +186,7 @@ class World {
     const result = code(() => collection[method](id, fields));
     const isWritten = result === undefined;
     const isRight = isWritten ? !isDuplicate : result !== 'UNIQUE_VIOLATION' || isDuplicate;
-    if (!isRight || (!isWritten && !deepEqual(scan(store), documents)))
+    if (!isRight || (!isWritten && !isDeepStrictEqual(scan(store), documents)))
       this.#wrong.push(`${method} ${id} ${JSON.stringify(fields)}: ${result}`);
   }
 
@@ -199,7 +199,8 @@ class World {
       const values = Object.fromEntries((JSON.parse(key) as Scalar[]).map((value, i) => [index[i] as string, value]));
       const owners = documents.filter(({ doc }) => keysOf(doc, index).includes(key));
       const [first] = owners.sort((a, b) => compare(a.id, b.id));
-      if (!deepEqual(collection.findUnique(values), first)) this.#wrong.push(`findUnique ${JSON.stringify(values)}`);
+      if (!isDeepStrictEqual(collection.findUnique(values), first))
+        this.#wrong.push(`findUnique ${JSON.stringify(values)}`);
     }
   }
 
@@ -332,7 +333,7 @@ function isResult(
   const byId = new Map(expected.map(({ id, doc }) => [id, doc]));
   if (found.length !== Math.min(limit, expected.length) || new Set(found.map(({ id }) => id)).size < found.length)
     return false;
-  if (!found.every(({ id, doc }) => deepEqual(doc, byId.get(id)))) return false;
+  if (!found.every(({ id, doc }) => isDeepStrictEqual(doc, byId.get(id)))) return false;
   if (order === undefined) return true;
   const valueOf = ({ doc }: Found): unknown => valueAt(doc, order);
   // Sorts documents, because `sort` moves undefined to the end.

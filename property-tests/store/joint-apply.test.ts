@@ -1,10 +1,10 @@
 /** Compares frames that wait for each other and are merged in one step with whole states merged one after the other. */
+import { isDeepStrictEqual } from 'node:util';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import type { DecodedFrame } from '../../src/store/replica/frames/decoded-frame.js';
 import { Engine } from '../../src/store/engine.js';
-import { deepEqual } from '../../src/testing/equal.js';
 import { Random } from '../../src/testing/random.js';
 import { extent, runs } from '../runs.js';
 import { operate, replicate, stage, translate } from './exchange.js';
@@ -118,7 +118,7 @@ class World {
 
   #agree(other: Engine): void {
     const [expected, actual] = [other, this.#receiver].map((db) => [db.vv(), db.keys(), db.digest()]);
-    if (deepEqual(actual, expected)) return;
+    if (isDeepStrictEqual(actual, expected)) return;
     throw new Error(`the receiver is ${JSON.stringify(actual)}, not ${JSON.stringify(expected)}`);
   }
 

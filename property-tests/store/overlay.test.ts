@@ -2,6 +2,7 @@
  * Compares large frames that are merged lazily, when their cells are read or later, with the same frames merged at once.
  * Snapshots of the lazy store must keep showing the values that the other one had at their moment.
  */
+import { isDeepStrictEqual } from 'node:util';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { MerganserError } from '../../src/base/error.js';
@@ -12,7 +13,6 @@ import type { Counter } from '../../src/store/data-types/handles/counter.js';
 import type { SetHandle } from '../../src/store/data-types/handles/set.js';
 import type { Snapshot } from '../../src/store/features/snapshots/snapshot.js';
 import type { DecodedFrame } from '../../src/store/replica/frames/decoded-frame.js';
-import { deepEqual } from '../../src/testing/equal.js';
 import { Random } from '../../src/testing/random.js';
 import { onStoreOf } from '../../src/testing/subjects.js';
 import { extent, runs } from '../runs.js';
@@ -175,7 +175,7 @@ class World {
     this.#shown.forEach((value, i) => {
       const [type, key] = this.#keys[i] as [TypeName, string];
       if (
-        !deepEqual(
+        !isDeepStrictEqual(
           value,
           outcome(() => this.#reader.read(type, key)),
         )
@@ -207,11 +207,12 @@ class World {
         page = snapshot.keys('', { after: page.at(-1) as string, limit: 2 });
         pages.push(...page);
       }
-      if (!deepEqual(pages, keys)) throw new Error(`the snapshot shows the keys ${pages.join()}, not ${keys.join()}`);
+      if (!isDeepStrictEqual(pages, keys))
+        throw new Error(`the snapshot shows the keys ${pages.join()}, not ${keys.join()}`);
     }
     const shown = this.#valuesOf(snapshot as unknown as Engine);
     shown.forEach((value, key) => {
-      if (deepEqual(value, values[key])) return;
+      if (isDeepStrictEqual(value, values[key])) return;
       const [type, name] = this.#keys[key] as [TypeName, string];
       const [is, was] = [value, values[key]].map((each) => JSON.stringify(each));
       throw new Error(`the snapshot shows ${type} ${name} as ${is}, not ${was}`);
@@ -237,7 +238,7 @@ class World {
   #both(random: Random, work: (store: Engine, same: Random) => unknown): void {
     const seed = random.below(1_000_000);
     const [lazy, eager] = [this.#lazy, this.#eager].map((store) => outcome(() => work(store, Random.seeded(seed))));
-    if (!deepEqual(lazy, eager)) throw new Error(`the result is ${String(lazy)}, not ${String(eager)}`);
+    if (!isDeepStrictEqual(lazy, eager)) throw new Error(`the result is ${String(lazy)}, not ${String(eager)}`);
   }
 
   #write(store: Engine, random: Random): void {
@@ -308,7 +309,8 @@ class World {
 
   #same(what: string, look: (store: Engine) => unknown): void {
     const [lazy, eager] = [this.#lazy, this.#eager].map((store) => outcome(() => look(store)));
-    if (!deepEqual(lazy, eager)) throw new Error(`${what} is ${JSON.stringify(lazy)}, not ${JSON.stringify(eager)}`);
+    if (!isDeepStrictEqual(lazy, eager))
+      throw new Error(`${what} is ${JSON.stringify(lazy)}, not ${JSON.stringify(eager)}`);
   }
 
   /** Sends `#next` the cells of the changes feed, which must be sufficient. */

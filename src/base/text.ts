@@ -3,7 +3,7 @@
  * they keep alive.
  */
 import { IN_PAGE } from './in-page.js';
-import { decodeSlowly, encodeSlowly } from './utf8-fallback.js';
+
 // Node.js and browsers both have these classes, but this layer is compiled without the types of either.
 declare const TextEncoder: new () => { encode(text: string): Uint8Array };
 declare const TextDecoder: new (
@@ -14,12 +14,9 @@ declare const TextDecoder: new (
 /** `text.length` counts UTF-16 units. Each takes one to three bytes in UTF-8. */
 const MAX_BYTES_PER_UNIT = 3;
 
-const ENCODER = IN_PAGE || typeof TextEncoder === 'function' ? new TextEncoder() : { encode: encodeSlowly };
+const ENCODER = new TextEncoder();
 /** `ignoreBOM` keeps a leading byte order mark in the text, because it can be a part of a value. */
-const DECODER =
-  IN_PAGE || typeof TextDecoder === 'function'
-    ? new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-    : { decode: decodeSlowly };
+const DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Encodes a text as UTF-8. */
 export function utf8(text: string): Uint8Array {

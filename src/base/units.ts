@@ -1,4 +1,4 @@
-/** Parses durations and sizes as people, Go, Docker and Kubernetes write them. */
+/** Parses durations and sizes as people, Go, Docker and Kubernetes write them, and formats them. */
 
 /** Milliseconds, or a text with units, such as `1h30m`. */
 export type Duration = number | string;
@@ -43,4 +43,24 @@ export function formatDuration(ms: number): string {
   const units = Object.entries({ d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000 });
   const [name, unit] = units.find(([, size]) => ms >= size && ms % size === 0) ?? ['ms', 1];
   return `${ms / unit}${name}`;
+}
+
+/** For people, in its two largest units: `45 s`, `12 min 5 s`, `2 d 4 h`. */
+export function formatSeconds(seconds: number): string {
+  const [days, hours, minutes] = [
+    Math.floor(seconds / 86_400),
+    Math.floor(seconds / 3_600) % 24,
+    Math.floor(seconds / 60) % 60,
+  ];
+  if (days > 0) return `${days} d ${hours} h`;
+  if (hours > 0) return `${hours} h ${minutes} min`;
+  return minutes > 0 ? `${minutes} min ${seconds % 60} s` : `${seconds} s`;
+}
+
+const SIZE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB'] as const;
+
+/** In decimal units: `512 B`, `1.5 MB`. */
+export function formatBytes(bytes: number): string {
+  const power = bytes < 1000 ? 0 : Math.min(SIZE_UNITS.length - 1, Math.floor(Math.log10(bytes) / 3));
+  return `${(bytes / 1000 ** power).toFixed(power === 0 ? 0 : 1)} ${SIZE_UNITS[power]}`;
 }

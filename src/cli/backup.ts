@@ -4,13 +4,13 @@
  */
 import { printable } from '../base/printable.js';
 import { MerganserError } from '../base/error.js';
+import { formatBytes } from '../base/units.js';
 import { readBackup } from '../node/storage/backup-reader.js';
 import type { BackupSummary } from '../node/storage/backup-summary.js';
 import { download } from './download.js';
 import { isStream, STDIO } from './files.js';
 import { bar, ProgressLine } from './progress-line.js';
 import { DEFAULT_ADDRESS, readStatus } from './request.js';
-import { bytes } from './table.js';
 import { contentOf, nameOf, upload } from './upload.js';
 
 interface CommonFlags {
@@ -44,11 +44,11 @@ export async function backup(
     // summary becomes `result`.
     const { size, result } = await download(file, { node: at, path: '/v1/backup', force }, (content, written) =>
       readBackup(endOnDisconnect(content), {
-        progress: (share) => progress.show(`${bar(share)} ${bytes(written())}`),
+        progress: (share) => progress.show(`${bar(share)} ${formatBytes(written())}`),
       }),
     );
     progress.clear();
-    const text = `${file === STDIO ? 'backup' : file}: ${summaryOf(result)}, ${bytes(size)}`;
+    const text = `${file === STDIO ? 'backup' : file}: ${summaryOf(result)}, ${formatBytes(size)}`;
     report(summaryOutput, json, { file, bytes: size, ...result }, text);
     warnOfObjects(result);
   } finally {

@@ -1,12 +1,12 @@
 /** `merganser export` and `merganser import`: keys as JSON lines. */
 import { pipeline } from 'node:stream/promises';
 import { MerganserError } from '../base/error.js';
+import { formatBytes } from '../base/units.js';
 import type { ImportSummary } from '../store/api/export/key-import.js';
 import { download } from './download.js';
 import { inUtf8, isStream, STDIO } from './files.js';
 import { ProgressLine } from './progress-line.js';
 import { DEFAULT_ADDRESS, requestStream } from './request.js';
-import { bytes } from './table.js';
 import { upload } from './upload.js';
 
 export interface ExportFlags {
@@ -47,12 +47,12 @@ export async function exportKeys(
       let lines = 0;
       for await (const chunk of content) {
         for (const byte of chunk) if (byte === NEWLINE) lines++;
-        progress.show(`${lines} lines, ${bytes(written())}`);
+        progress.show(`${lines} lines, ${formatBytes(written())}`);
       }
       return lines;
     });
     progress.clear();
-    summaryOutput.write(`${file}: ${lineCount} lines, ${bytes(size)}\n`);
+    summaryOutput.write(`${file}: ${lineCount} lines, ${formatBytes(size)}\n`);
   } finally {
     progress.clear();
   }
@@ -88,7 +88,8 @@ export async function importKeys(
 ): Promise<void> {
   const progress = new ProgressLine(process.stderr);
   try {
-    const convert = (content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> => inUtf8(content, { encoding });
+    const convert = (content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> =>
+      inUtf8(content, { encoding, hasOption: true });
     const summary = await upload<ImportSummary>(
       file,
       { node: at, path: importPath({ replace, dryRun }), convert },

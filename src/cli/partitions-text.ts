@@ -1,15 +1,16 @@
 /** The texts about partitions that `merganser status` and `merganser partitions` print. */
 import { styleText } from 'node:util';
 import { hashSlotsOf } from '../base/hash-slot.js';
+import { formatBytes } from '../base/units.js';
 import type { PartitionHolder, PartitionsStatus } from '../sync/partitions/overview.js';
 import { copiesOf, describeBalance, describeLayout } from '../sync/partitions/overview-text.js';
 import { bar } from './progress-line.js';
-import { bytes, table } from './table.js';
+import { table } from './table.js';
 
 /** The region as one: its totals, its nodes and the running moves. */
 export function describeRegion(status: PartitionsStatus, region: string): string {
   const { isBalanced, keys, moves, nodes } = status;
-  const size = `${keys} ${keys === 1 ? 'key' : 'keys'} in ${describeLayout(status)}, ${bytes(status.bytes)} in all`;
+  const size = `${keys} ${keys === 1 ? 'key' : 'keys'} in ${describeLayout(status)}, ${formatBytes(status.bytes)} in all`;
   const balance = styleText(isBalanced ? 'green' : 'yellow', describeBalance(status));
   const holders = table(
     ['node', 'state', 'weight', 'partitions', 'keys', 'memory'],
@@ -30,7 +31,7 @@ function holderRow({ node, isUp, ending, weight, partitions, keys, ...holder }: 
     `${weight}`,
     `${held}`,
     `${keys}`,
-    bytes(holder.bytes),
+    formatBytes(holder.bytes),
   ];
 }
 

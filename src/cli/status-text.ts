@@ -1,11 +1,11 @@
 /** The text that `merganser status` prints for one node: a summary, the table of its peers, and its problems. */
 import { styleText } from 'node:util';
+import { formatBytes, formatSeconds } from '../base/units.js';
 import { type DetailedStatus, type NodeStatus, unreadyState } from '../node/cluster/status.js';
 import { timeOfDay } from '../node/assembly/status-problems.js';
 import { listNames } from '../sync/scrub/name-list.js';
-import { duration } from './duration.js';
 import { describeRegion } from './partitions-text.js';
-import { bytes, table } from './table.js';
+import { table } from './table.js';
 
 /** Describes a node without a data folder. */
 export const MEMORY_ONLY = 'in memory only, and lost when all nodes stop';
@@ -20,10 +20,10 @@ export function describeNode(node: DetailedStatus): string {
   const state = isHealthy ? styleText('green', 'healthy') : styleText('yellow', describeUnhealthy(node));
   const summary = [
     `${node.keys} ${node.keys === 1 ? 'key' : 'keys'}${describeKeysByType(node.keysByType)}${describeExpiry(node)}`,
-    `${bytes(node.memory.rssBytes)} resident`,
+    `${formatBytes(node.memory.rssBytes)} resident`,
     describeMemory(node.memory),
     `${node.clients.connections} clients${describeEditors(node.clients)}`,
-    `up ${duration(node.uptimeSeconds)}`,
+    `up ${formatSeconds(node.uptimeSeconds)}`,
   ];
   const digest = node.digest === undefined ? '' : `, digest ${node.digest}`;
   const head = [
@@ -39,7 +39,7 @@ export function describeNode(node: DetailedStatus): string {
     ...describeSnapshots(node.memory),
     ...describeSlowCommands(node.clients),
     ...(node.scaleWarnings ?? []).map((warning) => `  warning: ${warning}`),
-    ...(node.maxBandwidth === undefined ? [] : [`  at most ${bytes(node.maxBandwidth)} per second to each peer`]),
+    ...(node.maxBandwidth === undefined ? [] : [`  at most ${formatBytes(node.maxBandwidth)} per second to each peer`]),
     ...describeCredentials(node.credentials),
     ...(node.ready && !node.complete ? [NEEDS_BOOTSTRAP] : []),
     ...describeWayBack(node),
@@ -89,7 +89,7 @@ function describeUnhealthy(node: NodeStatus): string {
 /** Used memory as a share of the limit. */
 function describeMemory({ kind, usedBytes, limitBytes }: NodeStatus['memory']): string {
   const unit = kind === 'heap' ? 'JavaScript heap' : 'memory limit';
-  return `${Math.round((100 * usedBytes) / limitBytes)} % of ${bytes(limitBytes)} ${unit} used`;
+  return `${Math.round((100 * usedBytes) / limitBytes)} % of ${formatBytes(limitBytes)} ${unit} used`;
 }
 
 /** Memory use by purpose, largest first. Omits parts below 1% of the resident memory. */
@@ -97,12 +97,14 @@ function describeMemoryParts({ parts, rssBytes }: NodeStatus['memory']): string 
   const large = Object.entries(parts).filter(([, part]) => part >= rssBytes / 100);
   return large
     .sort(([, a], [, b]) => b - a)
-    .map(([name, part]) => `${name} ${bytes(part)}`)
+    .map(([name, part]) => `${name} ${formatBytes(part)}`)
     .join(', ');
 }
 
 function describeValuesOnDisk({ diskBytes }: NodeStatus['memory']): string[] {
-  return diskBytes === 0 ? [] : [`  ${bytes(diskBytes)} of values are on disk, because they do not fit into memory`];
+  return diskBytes === 0
+    ? []
+    : [`  ${formatBytes(diskBytes)} of values are on disk, because they do not fit into memory`];
 }
 
 /** The size, evictions and hit rate of the caches. */
@@ -110,7 +112,7 @@ function describeCaches({ caches }: NodeStatus['memory']): string[] {
   if (caches === undefined) return [];
   const { values, evicted, hits, misses } = caches;
   const hitRate = hits + misses === 0 ? '' : `, ${Math.round((100 * hits) / (hits + misses))} % of reads found one`;
-  return [`  caches: ${values} values in ${bytes(caches.bytes)}, ${evicted} evicted${hitRate}`];
+  return [`  caches: ${values} values in ${formatBytes(caches.bytes)}, ${evicted} evicted${hitRate}`];
 }
 
 /** The size and hit rate of the node's object storage, if it is in use. */
@@ -119,7 +121,7 @@ function describeObjects({ objects }: NodeStatus): string[] {
   if (bytesInMemory + bytesOnDisk + misses === 0) return [];
   const hitRate =
     hits + misses === 0 ? '' : `, ${Math.round((100 * hits) / (hits + misses))} % of reads found theirs here`;
-  return [`  objects: ${bytes(bytesInMemory)} in memory, ${bytes(bytesOnDisk)} on disk${hitRate}`];
+  return [`  objects: ${formatBytes(bytesInMemory)} in memory, ${formatBytes(bytesOnDisk)} on disk${hitRate}`];
 }
 
 function describePendingUploads({ objects }: NodeStatus): string[] {
@@ -134,7 +136,9 @@ function describePendingUploads({ objects }: NodeStatus): string[] {
 function describeSnapshots({ snapshots }: NodeStatus['memory']): string[] {
   if (snapshots.open === 0) return [];
   const { open, oldestSeconds } = snapshots;
-  return [`  ${open} open snapshots take ${bytes(snapshots.bytes)}, the oldest for ${duration(oldestSeconds)}`];
+  return [
+    `  ${open} open snapshots take ${formatBytes(snapshots.bytes)}, the oldest for ${formatSeconds(oldestSeconds)}`,
+  ];
 }
 
 function describeSlowCommands({ slowCommands }: NodeStatus['clients']): string[] {
@@ -167,7 +171,7 @@ function describeStorage(storage: NodeStatus['storage']): string {
   if (storage === undefined) return MEMORY_ONLY;
   const { folder, fsync, checkpoint } = storage;
   const writing = checkpoint === undefined ? '' : `, writing a checkpoint (${Math.round(100 * checkpoint)} %)`;
-  return `in ${folder}, ${bytes(storage.bytes)}, fsync ${fsync}${writing}`;
+  return `in ${folder}, ${formatBytes(storage.bytes)}, fsync ${fsync}${writing}`;
 }
 
 /**
@@ -215,14 +219,14 @@ function describeAgreement({ agreement: { state, differing }, ...peer }: NodeSta
 /** A time of day with its age, for the columns `sent through` and `received through`. */
 function describeProgress(wall: number | undefined, ageMs: number | undefined): string {
   if (wall === undefined || ageMs === undefined) return 'unknown';
-  const ago = ageMs < 10_000 ? `${(ageMs / 1000).toFixed(1)} s` : duration(Math.round(ageMs / 1000));
+  const ago = ageMs < 10_000 ? `${(ageMs / 1000).toFixed(1)} s` : formatSeconds(Math.round(ageMs / 1000));
   return `${timeOfDay(wall)} (${ago} ago)`;
 }
 
 /** Bytes that crossed the link, and the compression ratio if it is noticeable. @param plain bytes before compression */
 function describeTraffic(wire: number, plain: number): string {
   const ratio = plain / Math.max(1, wire);
-  return ratio < 1.05 ? bytes(wire) : `${bytes(wire)} (${ratio.toFixed(1)}× smaller)`;
+  return ratio < 1.05 ? formatBytes(wire) : `${formatBytes(wire)} (${ratio.toFixed(1)}× smaller)`;
 }
 
 /** Why this node reaches a peer only through other nodes. That is a remark, and does not count as a problem. */

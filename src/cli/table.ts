@@ -38,11 +38,3 @@ function pad(cell: string, width: number): string {
   const space = ' '.repeat(width - visibleWidth(cell));
   return /^[\d.,]+( \w+)?$/.test(stripVTControlCharacters(cell)) ? space + cell : cell + space;
 }
-
-const UNITS = ['B', 'kB', 'MB', 'GB'] as const;
-
-/** Formats a number of bytes in decimal units: `512 B`, `1.5 MB`. */
-export function bytes(n: number): string {
-  const power = n < 1000 ? 0 : Math.min(UNITS.length - 1, Math.floor(Math.log10(n) / 3));
-  return `${power === 0 ? n : (n / 1000 ** power).toFixed(1)} ${UNITS[power]}`;
-}

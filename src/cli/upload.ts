@@ -2,10 +2,10 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { MerganserError } from '../base/error.js';
+import { formatBytes } from '../base/units.js';
 import { APPEND_ONLY_REMEDY, beginsAppendOnlyLog, beginsRdb, standardInput, STDIO } from './files.js';
 import { bar, type ProgressLine } from './progress-line.js';
 import { requestStream, requestWhole } from './request.js';
-import { bytes } from './table.js';
 import { withProgress } from './long-request.js';
 
 /** The magic number of a compressed format, in hexadecimal → the program that decompresses it. */
@@ -87,7 +87,7 @@ export async function* contentOf(
       if (readBytes === 0 && !(readsGzip && chunk.toString('hex', 0, 2) === '1f8b'))
         refuseOtherFormats(nameOf(file), chunk);
       readBytes += chunk.length;
-      showProgress(size === undefined ? bytes(readBytes) : `${bar(readBytes / size)} ${bytes(readBytes)}`);
+      showProgress(size === undefined ? formatBytes(readBytes) : `${bar(readBytes / size)} ${formatBytes(readBytes)}`);
       yield chunk;
     }
   } catch (error) {

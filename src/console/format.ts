@@ -1,16 +1,8 @@
 /** Formats numbers, times and values for display. */
-
-const UNITS = ['B', 'kB', 'MB', 'GB', 'TB'] as const;
+import { formatSeconds } from '../base/units.js';
 
 export function count(n: number): string {
   return n.toLocaleString('en-US', { maximumFractionDigits: 9 });
-}
-
-/** Formats a size in decimal units: `512 B`, `1.5 kB`, `150 MB`. */
-export function bytes(n: number): string {
-  const power = n < 1000 ? 0 : Math.min(UNITS.length - 1, Math.floor(Math.log10(n) / 3));
-  const scaled = n / 1000 ** power;
-  return `${power === 0 || scaled >= 100 ? Math.round(scaled) : scaled.toFixed(1)} ${UNITS[power]}`;
 }
 
 export function money(cents: number): string {
@@ -25,15 +17,7 @@ export function lag(ms: number): string {
 
 /** Formats an age. Heartbeats arrive once a second, so ages below two seconds are shown as "now". */
 export function ago(ms: number): string {
-  return ms < 2_000 ? 'now' : `${duration(Math.round(ms / 1000))} ago`;
-}
-
-/** Formats a long duration: `45 s`, `12 min`, `3 h 5 min`, `2 d 4 h`. */
-export function duration(seconds: number): string {
-  if (seconds < 60) return `${seconds} s`;
-  if (seconds < 3600) return `${Math.floor(seconds / 60)} min`;
-  if (seconds < 86_400) return `${Math.floor(seconds / 3600)} h ${Math.floor((seconds % 3600) / 60)} min`;
-  return `${Math.floor(seconds / 86_400)} d ${Math.floor((seconds % 86_400) / 3600)} h`;
+  return ms < 2_000 ? 'now' : `${formatSeconds(Math.round(ms / 1000))} ago`;
 }
 
 /** Formats a time as weekday and time of day in UTC. */

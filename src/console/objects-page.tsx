@@ -1,6 +1,7 @@
 /** The page "Objects": buckets, their folders, and objects to download. */
 import { type ReactNode, useState } from 'react';
-import { bytes, dateAndTime } from './format.js';
+import { formatBytes } from '../base/units.js';
+import { dateAndTime } from './format.js';
 import { download, request } from './request.js';
 import { useAction, useLive } from './ui/hooks.js';
 import { hrefOf, type Params } from './ui/route.js';
@@ -77,7 +78,7 @@ function Folder({ bucket, prefix }: Readonly<Record<'bucket' | 'prefix', string>
         {page?.objects.map(({ key, size, modified }) => (
           <tr key={key}>
             <td title={key}>{key.slice(prefix.length)}</td>
-            <td>{bytes(size)}</td>
+            <td>{formatBytes(size)}</td>
             <td>{dateAndTime(modified)}</td>
             <td className="row-actions">
               <button className="link" disabled={action.isBusy} onClick={() => save(key)}>

@@ -17,7 +17,7 @@
  *   receive     decodes a packet into separate staging slots (`unpack`), and merges it
  *   translate   converts a version vector for another replica, because each replica numbers the actors differently
  */
-import { deepEqual } from './equal.js';
+import { inspect, isDeepStrictEqual } from 'node:util';
 import { LawBroken, must } from './law-broken.js';
 import { canonical, type Packet, Replicas, type State } from './replicas.js';
 import type { Random } from './random.js';
@@ -272,8 +272,11 @@ class World<Op> {
   #checkValue(state: State, law: string): void {
     const expected = this.#replicas.expected(state);
     const shown = this.#subject.value(state.slots, state.head);
-    if (!deepEqual(shown, expected)) {
-      throw new LawBroken(`${law}: it shows ${JSON.stringify(shown)}, the model ${JSON.stringify(expected)}`);
+    if (!isDeepStrictEqual(shown, expected)) {
+      // JSON hides some differences, such as -0 and the contents of a Map.
+      const isHidden = JSON.stringify(shown) === JSON.stringify(expected);
+      const text = (value: unknown): string => (isHidden ? inspect(value, { depth: null }) : JSON.stringify(value));
+      throw new LawBroken(`${law}: it shows ${text(shown)}, the model ${text(expected)}`);
     }
   }
 

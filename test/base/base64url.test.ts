@@ -5,7 +5,7 @@ import { Random } from '../../src/testing/random.js';
 describe('base64url', () => {
   it('encodes like Node.js, and decodes its own output', () => {
     const random = Random.seeded(1);
-    for (let length = 0; length < 100; length++) {
+    for (const length of [...Array(100).keys(), 12_287, 12_288, 12_289, 200_000]) {
       const bytes = Uint8Array.from({ length }, () => random.below(256));
       const text = toBase64url(bytes);
       expect(text).toBe(Buffer.from(bytes).toString('base64url'));

@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { formatBytes } from '../../src/base/units.js';
 import { simulateNode } from '../../bench/large-node.js';
 import { simulateMoves } from '../../bench/large-placement.js';
 import { simulateKeyBytes, simulateTraffic } from '../../bench/partition-group.js';
 import { workloadOf } from '../../src/cli/plan/command.js';
 import { bytesPerKey, planFor, trafficOfCopy, trafficOfLinks } from '../../src/cli/plan/sizing.js';
-import { bytes } from '../../src/cli/table.js';
 import { Engine } from '../../src/store/engine.js';
 import { place } from '../../src/sync/partitions/placement.js';
 import { itAtSize } from '../at-size.js';
@@ -28,7 +28,9 @@ describe('merganser plan', () => {
       const { nodesPerRegion, partitions, bytesPerNode, nodeBytesPerSecond, exceeded } = planFor(workload);
       const fits = exceeded.length === 0 ? 'yes' : '**no**';
       expect(results).toBe(
-        [nodesPerRegion, partitions, bytes(bytesPerNode), `${bytes(nodeBytesPerSecond)}/s`, fits].join(' | '),
+        [nodesPerRegion, partitions, formatBytes(bytesPerNode), `${formatBytes(nodeBytesPerSecond)}/s`, fits].join(
+          ' | ',
+        ),
       );
     }
   });

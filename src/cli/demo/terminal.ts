@@ -3,7 +3,8 @@
  * line appears only if the output is a TTY, and key presses are read only if the input is a TTY.
  */
 import { styleText } from 'node:util';
-import { bytes, table } from '../table.js';
+import { formatBytes } from '../../base/units.js';
+import { table } from '../table.js';
 import type { DemoState, HealReport, RegionState } from './demo-state.js';
 
 const REDRAW_MS = 1_000;
@@ -125,14 +126,14 @@ export function healLines(report: HealReport): string {
       count(direction.lacked),
       count(direction.cells),
       count(direction.frames),
-      bytes(direction.bytes),
-      bytes(direction.bytesIfSentSingly),
+      formatBytes(direction.bytes),
+      formatBytes(direction.bytesIfSentSingly),
     ]);
   const head = ['', 'missing writes', 'cells sent', 'frames', 'bytes sent', 'one by one'];
   return [
     `healed after ${seconds(apartMs)} apart: ${took}`,
     table(head, rows).trimEnd(),
-    `  ${bytes(report.bytes)} sent; each write as a separate operation: ${bytes(bytesIfSentSingly)}, ${ratioText(bytesIfSentSingly, report.bytes)}`,
+    `  ${formatBytes(report.bytes)} sent; each write as a separate operation: ${formatBytes(bytesIfSentSingly)}, ${ratioText(bytesIfSentSingly, report.bytes)}`,
     `  ${styleText('gray', '(the bytes that its client sent, without key names, once per region that lacked it)')}`,
   ].join('\n');
 }

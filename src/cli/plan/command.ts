@@ -10,8 +10,7 @@ import {
   MAX_TOTALS,
   MAX_VALUE_BYTES,
 } from '../../base/limits.js';
-import { parseBytes } from '../../base/units.js';
-import { bytes } from '../table.js';
+import { formatBytes, parseBytes } from '../../base/units.js';
 import { NODE_WRITES, planFor, type Workload } from './sizing.js';
 
 export interface PlanFlags {
@@ -41,12 +40,12 @@ export function plan(flags: PlanFlags): void {
   const result = planFor(workload);
   const { keys, type, regions, copies, nodeBytes, writesPerSecond } = workload;
   const lines = [
-    `${keys.toLocaleString('en')} ${type}s of ${bytes(result.bytesPerKey)} in memory, ${writesPerSecond.toLocaleString('en')} writes per second`,
+    `${keys.toLocaleString('en')} ${type}s of ${formatBytes(result.bytesPerKey)} in memory, ${writesPerSecond.toLocaleString('en')} writes per second`,
     `  nodes     ${result.nodesPerRegion} per region, ${result.nodesPerRegion * regions} in all`,
     `  settings  --partitions ${result.partitions} --copies ${copies} --max-memory ${nodeBytes / 1e9}gb`,
-    `  memory    ${bytes(result.bytesPerNode)} in use at the fullest node`,
-    `  disk      ${bytes(result.diskBytesPerNode)} for its data folder`,
-    `  traffic   ${bytes(result.nodeBytesPerSecond)}/s to that node, ${bytes(result.regionBytesPerSecond)}/s to all nodes of a region, before compression`,
+    `  memory    ${formatBytes(result.bytesPerNode)} in use at the fullest node`,
+    `  disk      ${formatBytes(result.diskBytesPerNode)} for its data folder`,
+    `  traffic   ${formatBytes(result.nodeBytesPerSecond)}/s to that node, ${formatBytes(result.regionBytesPerSecond)}/s to all nodes of a region, before compression`,
     ...result.exceeded.map((text) => `Not supported: ${text}.`),
     ...result.warnings.map((text) => `Note: ${text}.`),
   ];
@@ -106,6 +105,6 @@ function sizeOf(flag: string, text: string, min: number, max: number): number {
   if (size !== undefined && size >= min && size <= max) return size;
   throw new MerganserError(
     'BAD_ARGUMENT',
-    `${flag} must be a size from ${bytes(min)} to ${bytes(max)}, with a unit like b, kb or gb`,
+    `${flag} must be a size from ${formatBytes(min)} to ${formatBytes(max)}, with a unit like b, kb or gb`,
   );
 }

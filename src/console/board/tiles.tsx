@@ -1,6 +1,7 @@
 /** The parts of boards: numbers with their trend, rankings, and the line that tells whether they are fresh. */
 import { type ReactNode, useEffect, useEffectEvent, useMemo, useState } from 'react';
-import { count, dateAndTime, duration } from '../format.js';
+import { formatSeconds } from '../../base/units.js';
+import { count, dateAndTime } from '../format.js';
 import { Bar } from '../ui/cards.js';
 import { useMissingRegions } from './cluster.js';
 import { type Subscribe, useSubscription } from './subscription.js';
@@ -74,7 +75,7 @@ export function Trend({ value, format = count }: { readonly value: number; reado
       </svg>
       <small>
         {change === 0 ? '±0' : `${change > 0 ? '▲' : '▼'} ${format(Math.abs(change))}`} in{' '}
-        {duration(Math.round(ms / 1000))}
+        {formatSeconds(Math.round(ms / 1000))}
       </small>
     </div>
   );

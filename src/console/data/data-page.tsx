@@ -1,6 +1,7 @@
 /** The page "Data": a tree of prefixes, beside the keys of one prefix or a single key. */
 import { type ReactNode, useEffect, useState } from 'react';
-import { brief, duration } from '../format.js';
+import { formatSeconds } from '../../base/units.js';
+import { brief } from '../format.js';
 import { FormDialog } from '../ui/form.js';
 import { useClient, useLive } from '../ui/hooks.js';
 import { go, hrefOf, type Params } from '../ui/route.js';
@@ -131,7 +132,7 @@ function KeyList({ prefix }: { readonly prefix: string }): ReactNode {
               </td>
               <td>
                 <small className="tag">
-                  {ttl === Infinity ? type : `${type}, ${duration(Math.ceil(ttl / 1000))} left`}
+                  {ttl === Infinity ? type : `${type}, ${formatSeconds(Math.ceil(ttl / 1000))} left`}
                 </small>
               </td>
               <td>{line}</td>

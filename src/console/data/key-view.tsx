@@ -1,6 +1,6 @@
 /** One key, live, with the changes that its type and the permissions allow. */
 import { type ReactNode, useState } from 'react';
-import { asJson, brief, count, duration, reasonOf } from '../format.js';
+import { asJson, brief, count, reasonOf } from '../format.js';
 import { type Form, useForm } from '../ui/form.js';
 import { useAction, useClient, useLive } from '../ui/hooks.js';
 import { Grid, Pager, Problem } from '../ui/widgets.js';
@@ -8,7 +8,7 @@ import { type Content, CONTENTS, PAGE_ROWS, type Row } from './contents.js';
 import { type Edit, EDITS } from './edits.js';
 import { readLine } from './key-values.js';
 import { SingleWindow } from '../board/window-plot.js';
-import { formatDuration } from '../../base/units.js';
+import { formatDuration, formatSeconds } from '../../base/units.js';
 import type { KeySettings } from '../../client/index.js';
 
 const MAX_SHOWN_CHARACTERS = 100_000;
@@ -45,7 +45,7 @@ export function KeyView({ name, back }: { readonly name: string; readonly back: 
             {shown.size !== undefined && <span>size {count(shown.size)}</span>}
             {shown.settings && settingsTexts(shown.settings).map((text) => <span key={text}>{text}</span>)}
             <span>
-              {shown.ttl === Infinity ? 'never expires' : `expires in ${duration(Math.ceil(shown.ttl / 1000))}`}
+              {shown.ttl === Infinity ? 'never expires' : `expires in ${formatSeconds(Math.ceil(shown.ttl / 1000))}`}
             </span>
           </p>
           <KeyActions name={name} type={shown.type} value={shown.value} open={open} back={back} />

@@ -4,8 +4,9 @@
  * individually. The figures come from the nodes' own counters (the demo's heal-report.ts).
  */
 import type { ReactNode } from 'react';
+import { formatBytes } from '../../base/units.js';
 import type { Direction, HealReport } from '../../cli/demo/demo-state.js';
-import { bytes, count, lag } from '../format.js';
+import { count, lag } from '../format.js';
 import { Bar, Card, StackingTable } from '../ui/cards.js';
 import type { DemoProps } from './regions-card.js';
 
@@ -38,7 +39,9 @@ export function HealCard({ demo, state: { apart, healed }, isStale }: DemoProps)
 function Report({ healed }: { readonly healed: HealReport }): ReactNode {
   const rows = healed.directions.filter(({ lacked, cells }) => lacked + cells > 0).map(directionRow);
   const fullWidth = Math.max(1, healed.bytes, healed.bytesIfSentSingly);
-  const bar = (label: string, n: number): ReactNode => <Bar label={label} part={n / fullWidth} figure={bytes(n)} />;
+  const bar = (label: string, n: number): ReactNode => (
+    <Bar label={label} part={n / fullWidth} figure={formatBytes(n)} />
+  );
   return (
     <>
       <StackingTable name="heal" className="figures" titles={TITLES} rows={rows} />
@@ -63,6 +66,11 @@ function directionRow({ from, to, lacked, cells, frames, bytes: sent, bytesIfSen
   return {
     key: `${from}-${to}`,
     attributes: { 'data-direction': `${from}-${to}` },
-    cells: [`${from} → ${to}`, ...[lacked, cells, frames].map(count), bytes(sent), bytes(bytesIfSentSingly)],
+    cells: [
+      `${from} → ${to}`,
+      ...[lacked, cells, frames].map(count),
+      formatBytes(sent),
+      formatBytes(bytesIfSentSingly),
+    ],
   };
 }

@@ -4,11 +4,12 @@
  */
 import { EVICTION_RISK } from '../../base/advice.js';
 import { type ReactNode, useEffect, useRef, useState } from 'react';
-import { bytes, count, duration, reasonOf } from '../format.js';
+import { count, reasonOf } from '../format.js';
 import { download, request } from '../request.js';
 import type { Member, Status } from '../status.js';
 import { Card } from '../ui/cards.js';
 import { isAboutSplit } from '../../base/cluster-name.js';
+import { formatBytes, formatSeconds } from '../../base/units.js';
 
 /** The part of a comparison with another node that the page shows. */
 interface Verification {
@@ -128,7 +129,7 @@ function backup({ cluster }: Status): Action {
     confirmation: { title: 'Save a backup', consequence, verb: 'Save' },
     progress: 'Reading all data …',
     run: async () =>
-      `Saved ${bytes(await download('./v1/backup', `${cluster}.backup`))}. Restore it with: merganser restore FILE`,
+      `Saved ${formatBytes(await download('./v1/backup', `${cluster}.backup`))}. Restore it with: merganser restore FILE`,
   };
 }
 
@@ -148,7 +149,7 @@ function drain({ node, incarnation, clients }: Status): Action {
 }
 
 function evict({ node, region, silentMs }: Member): Action {
-  const consequence = `${node} in ${region} has been silent for ${duration(Math.round(silentMs / 1000))}. Writes that no other node has are missing until it returns, or else lost. ${EVICTION_RISK}`;
+  const consequence = `${node} in ${region} has been silent for ${formatSeconds(Math.round(silentMs / 1000))}. Writes that no other node has are missing until it returns, or else lost. ${EVICTION_RISK}`;
   return {
     name: `evict ${node}`,
     label: `Evict ${node}`,

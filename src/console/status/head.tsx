@@ -1,6 +1,7 @@
 /** The head of the page: the region, and the figures of its node. */
 import { type ReactNode, useEffect } from 'react';
-import { bytes, count, duration } from '../format.js';
+import { formatBytes, formatSeconds } from '../../base/units.js';
+import { count } from '../format.js';
 import { hueOf } from '../hue.js';
 import type { Status } from '../status.js';
 
@@ -31,10 +32,10 @@ function factsOf({ node, cluster, uptimeSeconds, keys, expiringKeys, memory, par
   return [
     `node ${node}`,
     `cluster ${cluster}`,
-    `up ${duration(uptimeSeconds)}`,
+    `up ${formatSeconds(uptimeSeconds)}`,
     `${count(keys)} ${keys === 1 ? 'key' : 'keys'}${partitions === undefined ? '' : ' at this node'}`,
     ...(expiringKeys > 0 ? [`${count(expiringKeys)} of them expire`] : []),
-    `${bytes(memory.usedBytes)} of ${bytes(memory.limitBytes)} memory`,
+    `${formatBytes(memory.usedBytes)} of ${formatBytes(memory.limitBytes)} memory`,
     ...largestMemoryUses(memory),
     ...cacheFacts(memory),
     ...(redis?.primary === undefined ? [] : [`Redis primary ${redis.primary}`]),
@@ -45,7 +46,7 @@ function factsOf({ node, cluster, uptimeSeconds, keys, expiringKeys, memory, par
 /** Describes each use of memory, such as values or clients, that takes a tenth of the RSS or more. Largest first. */
 function largestMemoryUses({ parts, rssBytes }: Status['memory']): string[] {
   const large = Object.entries(parts).filter(([purpose, size]) => purpose !== 'other' && size >= rssBytes / 10);
-  return large.sort(([, a], [, b]) => b - a).map(([purpose, size]) => `${purpose} ${bytes(size)}`);
+  return large.sort(([, a], [, b]) => b - a).map(([purpose, size]) => `${purpose} ${formatBytes(size)}`);
 }
 
 /** Describes the keys that serve as caches: their memory, their hit rate and the number of evictions. */
@@ -54,7 +55,7 @@ function cacheFacts({ caches, rssBytes }: Status['memory']): string[] {
   const { evicted, hits, misses } = caches;
   const reads = hits + misses;
   return [
-    `caches ${bytes(caches.bytes)} (${Math.round((100 * caches.bytes) / rssBytes)} %)`,
+    `caches ${formatBytes(caches.bytes)} (${Math.round((100 * caches.bytes) / rssBytes)} %)`,
     ...(reads > 0 ? [`${Math.round((100 * hits) / reads)} % hits`] : []),
     ...(evicted > 0 ? [`${count(evicted)} evicted`] : []),
   ];

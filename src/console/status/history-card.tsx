@@ -6,8 +6,9 @@
  */
 import { type ReactNode, useEffect, useMemo, useRef, useState } from 'react';
 import uPlot from 'uplot';
+import { formatBytes } from '../../base/units.js';
 import type { HistoryReport, NodeHistory } from '../../node/cluster/history-report.js';
-import { bytes, lag } from '../format.js';
+import { lag } from '../format.js';
 import { hueOf } from '../hue.js';
 import { Rates } from '../rates.js';
 import { fetchJson, type Status } from '../status.js';
@@ -63,7 +64,7 @@ const MEASURES: readonly Measure[] = [
     title: 'Traffic',
     explanation: 'between the node and this one, in both directions',
     name: 'bytesPerSecond',
-    format: (rate) => `${bytes(Math.round(rate))}/s`,
+    format: (rate) => `${formatBytes(Math.round(rate))}/s`,
     minAxisMax: 1000,
   },
 ];

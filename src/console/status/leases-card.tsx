@@ -1,8 +1,9 @@
 /** The valid leases of presences. The card is hidden while there are none, or if the user may not read all keys. */
 import { type ReactNode, useEffect, useState } from 'react';
+import { formatSeconds } from '../../base/units.js';
 import type { LeaseStatus } from '../../store/replica/lease-ports.js';
 import { useClient } from '../ui/hooks.js';
-import { count, duration } from '../format.js';
+import { count } from '../format.js';
 import { Card, StackingTable } from '../ui/cards.js';
 
 const TITLES = ['lease', 'lapses in'] as const;
@@ -24,7 +25,7 @@ export function LeasesCard(): ReactNode {
   if (leases.length === 0) return undefined;
   const rows = leases
     .slice(0, MAX_ROWS)
-    .map(({ name, ttl }) => ({ key: name, cells: [name, duration(Math.ceil(ttl / 1000))] }));
+    .map(({ name, ttl }) => ({ key: name, cells: [name, formatSeconds(Math.ceil(ttl / 1000))] }));
   return (
     <Card title="Leases">
       <StackingTable name="leases" titles={TITLES} rows={rows} />

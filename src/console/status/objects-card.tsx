@@ -3,7 +3,8 @@
  * upload to the backing store (S3 or a folder). The card is hidden while object storage is unused.
  */
 import type { ReactNode } from 'react';
-import { bytes, count } from '../format.js';
+import { formatBytes } from '../../base/units.js';
+import { count } from '../format.js';
 import type { Status } from '../status.js';
 import { Card, StackingTable } from '../ui/cards.js';
 
@@ -21,7 +22,7 @@ export function ObjectsCard({ objects }: Pick<Status, 'objects'>): ReactNode {
   return (
     <Card title="Objects">
       {rows.length > 0 && <StackingTable name="objects" titles={TITLES} rows={rows} />}
-      <p className="note">{`${bytes(bytesInMemory)} in memory, ${bytes(bytesOnDisk)} on disk${hitRate}.`}</p>
+      <p className="note">{`${formatBytes(bytesInMemory)} in memory, ${formatBytes(bytesOnDisk)} on disk${hitRate}.`}</p>
     </Card>
   );
 }

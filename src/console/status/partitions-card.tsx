@@ -1,8 +1,9 @@
 /** Shows the region as one: a grid of its partitions, its nodes with their shares, and the moves between them. */
 import { type ReactNode, useState } from 'react';
+import { formatBytes } from '../../base/units.js';
 import type { PartitionHolder, PartitionsStatus } from '../../sync/partitions/overview.js';
 import { copiesOf, describeBalance, describeLayout } from '../../sync/partitions/overview-text.js';
-import { bytes, count, reasonOf } from '../format.js';
+import { count, reasonOf } from '../format.js';
 import { request } from '../request.js';
 import { Card, Glossary, StackingTable, variable } from '../ui/cards.js';
 
@@ -33,7 +34,7 @@ export function PartitionsCard({ status, region }: { status: PartitionsStatus; r
   return (
     <Card title="Partitions" className="wide partitions">
       <p data-partitions="summary">
-        {`${count(keys)} ${keys === 1 ? 'key' : 'keys'} in ${describeLayout(status)}, ${bytes(status.bytes)} in all: ${describeBalance(status)}.`}
+        {`${count(keys)} ${keys === 1 ? 'key' : 'keys'} in ${describeLayout(status)}, ${formatBytes(status.bytes)} in all: ${describeBalance(status)}.`}
       </p>
       <progress aria-label="progress of the rebalance" value={progress} hidden={moves.length === 0} />
       <ul className="partition-grid">
@@ -99,6 +100,6 @@ function holderRow(holder: PartitionHolder, at: number) {
   return {
     key: node,
     attributes: { 'data-holder': node },
-    cells: [{ children: name }, isUp ? (ending ?? 'up') : 'down', ...figures, bytes(holder.bytes)],
+    cells: [{ children: name }, isUp ? (ending ?? 'up') : 'down', ...figures, formatBytes(holder.bytes)],
   };
 }

@@ -4,8 +4,9 @@
  */
 import { type ReactNode, useMemo, useState } from 'react';
 import { DEFAULT_PORT } from '../../base/address.js';
+import { formatBytes, formatSeconds } from '../../base/units.js';
 import { flagsToShare } from '../../sync/partitions/overview-text.js';
-import { ago, bytes, count, duration, lag } from '../format.js';
+import { ago, count, lag } from '../format.js';
 import { BEHIND_MS } from '../health.js';
 import { Rates } from '../rates.js';
 import type { Member, Peer, Status } from '../status.js';
@@ -72,7 +73,7 @@ function rowOf(peer: Peer, rates: Rates) {
   const isLinked = state === 'live' || state === 'syncing';
   const traffic = (direction: string, total: number) => {
     const rate = rates.addSample(`${node} ${direction}`, total, performance.now()) ?? 0;
-    return cell('traffic', bytes(total), rate >= 1 && `${bytes(Math.round(rate))}/s`);
+    return cell('traffic', formatBytes(total), rate >= 1 && `${formatBytes(Math.round(rate))}/s`);
   };
   const stateText = (
     <span className={`state ${state}`} title={STATES[state] + reason}>
@@ -144,7 +145,7 @@ function agreementCell({ agreement, state: link, lagMs }: Peer) {
 
 /** A member that is not a peer: long unreachable, left or evicted. */
 function memberText({ node, region, state, silentMs }: Member): string {
-  const since = silentMs > 0 ? `, silent for ${duration(Math.round(silentMs / 1000))}` : '';
+  const since = silentMs > 0 ? `, silent for ${formatSeconds(Math.round(silentMs / 1000))}` : '';
   return `${node} in ${region}: ${state}${since}`;
 }
 

@@ -7,6 +7,7 @@
  */
 import type { NodeLog } from '../runtime/log.js';
 import { compareUtf16 } from '../../base/text-order.js';
+import { formatSeconds } from '../../base/units.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
 import type { Engine } from '../../store/engine.js';
 import { isDownFor, type Member } from '../../sync/membership/member.js';
@@ -155,7 +156,7 @@ export class ClusterAdmin {
     const now = this.#driver.now();
     const down = this.#others(now).filter((member) => isDownFor(member, this.dropAfterMs, now));
     if (down.length === 0) return [];
-    const longest = formatDuration(Math.max(...down.map(({ downAt }) => now - downAt)));
+    const longest = formatSeconds(Math.round(Math.max(...down.map(({ downAt }) => now - downAt)) / 1000));
     const names = down
       .map(({ node }) => node)
       .sort(compareUtf16)
@@ -200,10 +201,4 @@ export function describeLacking(membership: Membership, vv: VersionVector): stri
   return membership.members
     .membersLacking(vv)
     .map(({ node, dots, linked }) => `${node}: ${dots}${linked ? '' : ' (not linked)'}`);
-}
-
-function formatDuration(ms: number): string {
-  const minutes = Math.round(ms / 60_000);
-  if (minutes < 1) return `${Math.round(ms / 1000)} s`;
-  return minutes < 120 ? `${minutes} min` : `${Math.round(minutes / 60)} h`;
 }

@@ -16,6 +16,7 @@ import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import { MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
+import { formatBytes } from '../../base/units.js';
 import { dropLongMessage } from '../runtime/private-apis/ws.js';
 import type { NodeLog } from '../runtime/log.js';
 import type { ConnectionLimit } from './budgets.js';
@@ -325,7 +326,7 @@ export class ConnectionMemory {
     if (count === 0) return;
     this.#releasedAt = this.#checkedAt;
     const [largest, largestBytes] = inOrder[0] as Sized<Consumer>;
-    const effect = `closed ${count} connections, the largest with ${megabytes(largestBytes)}`;
+    const effect = `closed ${count} connections, the largest with ${formatBytes(largestBytes)}`;
     this.#log.warn(
       { code: 'OVER_BUDGET', largest: largest.name },
       `the memory for clients and peers is used up: ${effect}`,
@@ -391,7 +392,7 @@ export class ConnectionMemory {
   /** Releases a consumer with an error that names the cause. */
   #releaseOne(consumer: Consumer, bytes: number, budget: number): void {
     if (consumer.isCache !== true) this.#releasedCount++;
-    const message = `this connection used ${megabytes(bytes)}, more than others, of the ${megabytes(budget)} for all connections`;
+    const message = `this connection used ${formatBytes(bytes)}, more than others, of the ${formatBytes(budget)} for all connections`;
     consumer.release(new MerganserError('OVER_BUDGET', message));
   }
 }
@@ -419,8 +420,4 @@ export function closeToFreeMemory(socket: WebSocket, reason: MerganserError, own
   // Terminate if the client does not complete the close in time. The reason may never reach such a client, because a
   // reset of the connection drops the kernel's buffers.
   setTimeout(terminate, CLOSE_MS).unref();
-}
-
-function megabytes(bytes: number): string {
-  return `${(bytes / 1e6).toFixed(1)} MB`;
 }

@@ -11,7 +11,7 @@
  * An *incarnation* is one run of a node. `process.seen()` returns the version vector of a replica as an array: for each
  * incarnation in `history.processes`, the sequence number (*dot*) of its last write that the replica has.
  */
-import { deepEqual } from '../equal.js';
+import { isDeepStrictEqual } from 'node:util';
 import { onStoreOf } from '../subjects.js';
 import type { History, ProcessRecord } from './history.js';
 import type { Plan } from './plan.js';
@@ -29,7 +29,7 @@ export function checkDigests(one: Process, others: readonly Process[]): string |
 }
 
 function haveSameWrites(one: Process, two: Process): boolean {
-  return deepEqual(one.store.vv(), two.store.vv());
+  return isDeepStrictEqual(one.store.vv(), two.store.vv());
 }
 
 /** P8: without faults, the process has every write that is older than `MAX_DELIVERY_MS`. */
@@ -64,7 +64,7 @@ export function checkShadow(process: Process, history: History, plan: Plan): str
     if (!shadow.knows(type)) continue;
     const shown = process.shownValue(type, name);
     const expected = shadow.shown(type, name, hidden);
-    if (deepEqual(shown, expected)) continue;
+    if (isDeepStrictEqual(shown, expected)) continue;
     return `reference: ${title} shows ${type} ${name} = ${text(shown)}, the simple replica ${text(expected)}`;
   }
   return undefined;

@@ -17,10 +17,10 @@
  * runs. Each data type has two test adapters: `subjectOf(type)` has its model, and `onStoreOf(type)` describes how its
  * keys appear in a store.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { NEVER } from '../../base/expiry-time.js';
 import type { TypeName } from '../../crdt/crdt.js';
 import { typeOfName } from '../../crdt/registry.js';
-import { deepEqual } from '../equal.js';
 import type { Event } from '../models/event.js';
 import type { Subject } from '../subject.js';
 import { onStoreOf, subjectOfElement, subjectOf } from '../subjects.js';
@@ -126,7 +126,7 @@ class ReplicaCheck {
     for (const { type, name } of plan.keys) {
       const shown = this.#process.shownValue(type, name);
       const { expected, exists } = this.#expectedKey(type, name);
-      if (!deepEqual(shown, expected))
+      if (!isDeepStrictEqual(shown, expected))
         return `P1: ${title} shows ${type} ${name} = ${text(shown)}; the model has ${text(expected)}`;
       if (!exists) continue;
       const expiresAt = this.#expectedExpiry(type, name);
@@ -142,7 +142,8 @@ class ReplicaCheck {
   #checkListing(live: ReadonlyMap<string, readonly ExpectedKey[]>): string | undefined {
     const { store, title } = this.#process;
     const names = [...live.keys()].sort();
-    if (!deepEqual(store.keys(), names)) return `P1: ${title} lists the keys ${text(store.keys())}, not ${text(names)}`;
+    if (!isDeepStrictEqual(store.keys(), names))
+      return `P1: ${title} lists the keys ${text(store.keys())}, not ${text(names)}`;
     const size = [...live.values()].flat().length;
     return store.size === size ? undefined : `P1: ${title} counts ${store.size} keys, not ${size}`;
   }
@@ -162,7 +163,7 @@ class ReplicaCheck {
     if (winner === undefined) return undefined;
     const { type, expected } = winner;
     const shown = onStoreOf(type).value(store, name, expected);
-    if (deepEqual(shown, expected)) return undefined;
+    if (isDeepStrictEqual(shown, expected)) return undefined;
     return `P1: a reader at ${title} sees ${type} ${name} = ${text(shown)}, not ${text(expected)} (${store.dot})`;
   }
 
