@@ -15,10 +15,11 @@ async function importInto(docs, file, options = {}) {
   return docs;
 }
 
-async function expectRefusal(docs, file, message) {
+/** The message of the error. Undefined if the import succeeds, or stores anything. */
+async function refusalOf(docs, file) {
   const { size } = docs;
-  await expect(importInto(docs, file)).rejects.toThrow(message);
-  expect(docs.size).toBe(size);
+  const { message } = await importInto(docs, file).catch((error) => error);
+  return docs.size === size ? message : undefined;
 }
 
 const sheetOf = (...cells) => aWorkbook({ a: [['queue', 'at'], ...cells.map((cell) => ['Sales', cell])] });
@@ -32,7 +33,7 @@ test.each([
   ['1902-09-26 01:00:00', [24_001 / 24, ELAPSED]],
 ])('a workbook whose time the collection has as %s is refused', async (text, cell) => {
   const docs = await importInto(new Map(), `queue,at\nSales,${text}`);
-  await expectRefusal(docs, sheetOf(cell), OTHER_IDS);
+  expect(await refusalOf(docs, sheetOf(cell))).toMatch(OTHER_IDS);
   expect((await importInto(docs, sheetOf(cell), { generateIds: true })).size).toBe(2);
 });
 
@@ -44,13 +45,15 @@ test('a table that the collection has together with the one beside it is refused
     ['Help', 3],
   ];
   const docs = await importInto(new Map(), rows.map((row) => row.join()).join('\n'));
-  await expectRefusal(docs, aWorkbook({ a: rows }), OTHER_IDS);
+  expect(await refusalOf(docs, aWorkbook({ a: rows }))).toMatch(OTHER_IDS);
 });
 
 test.each([1500, 25_000])('a workbook that differs only in row %i, beyond the sample, is refused', async (count) => {
   const cells = Array.from({ length: count }, (_, i) => [41_655.5 + i, DATE_TIME]);
   const docs = await importInto(new Map(), sheetOf(...cells, '2100-01-01T12:00:00'));
-  await expectRefusal(docs, sheetOf(...cells, [73_051.5, DATE_TIME]), `line ${count + 2}: an earlier import`);
+  expect(await refusalOf(docs, sheetOf(...cells, [73_051.5, DATE_TIME]))).toMatch(
+    `line ${count + 2}: an earlier import`,
+  );
 });
 
 test('workbooks of other days, repeated ones and grown ones add their new rows', async () => {
@@ -62,11 +65,13 @@ test('workbooks of other days, repeated ones and grown ones add their new rows',
 
 test('a list that the collection has as one record is refused', async () => {
   const file = JSON.stringify({ data: { calls: [{ n: 1 }, { n: 2 }] } });
-  await expectRefusal(await importInto(new Map(), file, { path: 'none' }), file, /as one record.*--path none/);
+  expect(await refusalOf(await importInto(new Map(), file, { path: 'none' }), file)).toMatch(
+    /as one record.*--path none/,
+  );
 });
 
 test('quoted lines that the collection has as one column are refused', async () => {
   const file = '"id,queue,calls"\n"a,Sales,1"\n"b,Help,2"';
   const docs = await importInto(new Map(), file.replace(/.*\n/, ''), { columns: ['id,queue,calls'] });
-  await expectRefusal(docs, file, /as one column.*new collection/);
+  expect(await refusalOf(docs, file)).toMatch(/as one column.*new collection/);
 });

@@ -48,7 +48,7 @@ function resembles(stored: Doc, doc: Doc): boolean {
 
 function mayBeSameCell(stored: string, text: string): boolean {
   if (stored === text) return true;
-  // A duration can also be written as a date, or like `PT26H`. Such a text shows no difference.
+  // A duration can also be written as a date, or in ISO 8601. Such a text shows no difference.
   if (DURATION.test(text) && /^(?:\d{4}-|-?P\d*D?T)/.test(stored)) return true;
   return Math.abs(msOf(stored) - msOf(text)) <= 1;
 }

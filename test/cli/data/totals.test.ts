@@ -58,3 +58,11 @@ it('a list that is cut says so, and Prometheus gets all groups unless top is giv
     (await fetch(`${urlOf(node)}/v1/totals/calls?by=queue&format=prometheus${more}`)).text();
   expect([await scrape(''), await scrape('&top=3')].map((text) => text.match(/queue=/g).length)).toEqual([14, 3]);
 });
+
+it('a condition can name a field like an option', async () => {
+  const node = await aNode();
+  node.store.collection('calls').set('a', { span: 3, format: 'a,b' });
+  node.store.collection('calls').set('b', { span: 3, format: 'a' });
+  const { out } = await run(['totals', 'calls', 'span=3', 'format=a,b', '--json', '--at', urlOf(node)]);
+  expect(JSON.parse(out).count).toBe(1);
+});
