@@ -59,6 +59,15 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
   },
   {
     issue: 'BP',
+    corrects: 'the remains of an earlier key changed what is left of one that has expired in a network partition',
+    what: 'value',
+    needs: [/ttl: '(5|15|45)s'|ttl=(5|15|45)000|EXPIRE \S+ (5|15|45)\b|'(5|15|45)s'\)|"expire":(5|15|45)000/, /cut/],
+    without: /\.register/,
+    before: PRESENT,
+    now: /./,
+  },
+  {
+    issue: 'BP',
     corrects: 'a key got the expiry of a deleted one',
     what: 'expiry',
     needs: [SETS_EXPIRY, REMOVES],
