@@ -157,3 +157,13 @@ it.each(['HSET', 'INCR'])('what %s creates does not end at a time that had passe
   const life = [`us: ${write}`, 'us: EXPIRE in seconds'];
   expect(expiryAfter([...life, 'meet', 'seconds pass', ...life, 'seconds pass', `eu: ${write}`])).toBe('never');
 });
+
+it.each(['APPEND', 'INCRBYFLOAT'])(
+  'an edit that survives a deletion does not end what %s creates afterwards',
+  (edit) => {
+    for (const creation of ['SET', edit])
+      expect(
+        expiryAfter([`us: ${creation}`, 'us: EXPIRE in hours', 'meet', `us: ${edit}`, 'eu: DEL', `eu: ${edit}`]),
+      ).toBe('never');
+  },
+);

@@ -56,6 +56,33 @@ it('the time of a new key applies, although a survivor has got back a later one'
   expect(shown()).toEqual([3, 7000, 0]);
 });
 
+it.each([
+  ['renews the deleted key', true, Infinity],
+  ['creates the key too', false, MINUTE - 3000],
+])('while a third node is down, the new key of one node meets another that %s', (_, hasOldKey, ttl) => {
+  const lab = new Lab();
+  const [a, b, c] = ['a', 'b', 'c'].map((name) => lab.start(name));
+  for (const [x, y] of [
+    [a, b],
+    [b, c],
+    [c, a],
+  ])
+    lab.link(x, y);
+  lab.run(300, 50);
+  lab.kill(c);
+  lab.run(5000, 50);
+  b.store.map('account').set('trial', true, { ttl: MINUTE });
+  lab.run(3000, 50);
+  lab.cut(a, b);
+  if (!hasOldKey) b.store.delete('account');
+  b.store.map('account').set('visits', 1, { ttl: MINUTE });
+  a.store.delete('account');
+  a.store.map('account').set('plan', 'paid');
+  lab.link(a, b);
+  lab.run(3000, 50);
+  expect([a, b].map(({ store }) => store.ttl('account'))).toEqual([ttl, ttl]);
+});
+
 it('a deletion without a survivor leaves no cell', () => {
   const { a, b, shown } = limiter();
   a.store.delete('limit');

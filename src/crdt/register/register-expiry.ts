@@ -210,9 +210,12 @@ function mayEnd(edit: WriteHeader, other: WriteHeader): boolean {
 /** Whether the expiry that an edit carries gives way to one that was set later. */
 function givesWay(edit: WriteHeader, all: readonly WriteHeader[]): boolean {
   const isNew = edit.extension?.carried?.since === CREATED;
-  // A mere edit of another write may have survived the deletion of an earlier key.
-  const isOfThisLife = (other: WriteHeader): boolean =>
-    !isNew || !isEdit(other) || other.extension?.touch !== undefined || originOf(other) === originOf(edit);
+  // An edit of another write may have survived the deletion of an earlier key, unless it has created the key too.
+  const isOfThisLife = (other: WriteHeader): boolean => {
+    const { carried, run } = other.extension ?? {};
+    const isCreation = carried?.since === CREATED && run?.taken === undefined;
+    return !isNew || !isEdit(other) || isCreation || originOf(other) === originOf(edit);
+  };
   return all.some((other) => stampOf(other) > stampOf(edit) && mayEnd(edit, other) && isOfThisLife(other));
 }
 

@@ -21,6 +21,8 @@ interface Lease {
   readonly write?: RegisterEvent | undefined;
   /** For a carried expiry: when it was set. */
   readonly since?: number | undefined;
+  /** Whether a deletion has taken some of its increments. */
+  readonly isTaken?: boolean;
   readonly touch?: { readonly event: RegisterEvent; readonly stamp: number; readonly replaces: readonly number[] };
 }
 
@@ -41,8 +43,10 @@ function survivingLeases(events: readonly RegisterEvent[]): Lease[] {
     LEASES.set(event, lease);
     const { anchor, touch, until, write } = lease;
     const entry = isChange(anchor.op) ? entryOf(anchor, events) : undefined;
-    if (entry !== undefined && remainderAfter(entry, events).length === 0) return [];
-    if (remains(anchor)) return [{ ...lease, write: write && remains(write) ? write : undefined }];
+    const [rest] = entry === undefined ? [] : remainderAfter(entry, events);
+    if (entry !== undefined && rest === undefined) return [];
+    const isTaken = rest?.run !== undefined && rest.run.amounts[0]?.[0] !== rest.run.firstDot;
+    if (remains(anchor)) return [{ ...lease, isTaken, write: write && remains(write) ? write : undefined }];
     const isBare = touch?.event === event && event.op.mayCarry === true && entry?.run === undefined && remains(event);
     return isBare ? [{ anchor: event, time: undefined, until, touch }] : [];
   });
@@ -112,7 +116,7 @@ function mayEnd({ time = FIRST_TIMESTAMP }: Lease, other: Lease): boolean {
 /** A carried expiry ends with one that was set later. What has merely survived a deletion ends no new key. */
 function givesWay(lease: Lease, all: readonly Lease[]): boolean {
   const isSurvivor = (other: Lease): boolean =>
-    isCarried(other) && other.touch === undefined && other.time !== lease.time;
+    isCarried(other) && other.time !== lease.time && (other.since !== CREATED || other.isTaken === true);
   return all.some(
     (other) =>
       stampOf(other) > stampOf(lease) && mayEnd(lease, other) && !(lease.since === CREATED && isSurvivor(other)),

@@ -45,16 +45,23 @@ import { keepExpiryOfDeleted, removeExpiry, setRegisterExpiry } from './key-expi
 
 const SWEEP_MS = 200;
 const KEYS_PER_STEP = 500;
+/** In a long outage, the oldest are forgotten. At worst, such a key then stays. */
+const MAX_NEWLY_TIMED = 100_000;
 
 type IsSettled = (cell: number, write: Dot) => boolean;
 type HasMovedOn = (write: Dot) => boolean;
 
 export class KeptExpiries {
   readonly #access: Access;
-  /** The keys that a kept time or a mark has just left without their expiry, and the writes that had arrived before. */
-  readonly #stripped = new Map<string, { readonly arrived: VersionVector; readonly wasNew: boolean }>();
+  /**
+   * The keys that a kept time or a mark has just left without their expiry. If its writer had never seen the key with a
+   * time, they have the writes that had arrived before.
+   */
+  readonly #stripped = new Map<string, VersionVector | undefined>();
   /** By expiry cell, oldest first: the dot with which this node has given a key its first time, while a member may lack that. */
   readonly #newlyTimed = new Map<number, number>();
+  /** By member: up to which dot it had this node's writes before it made any write that has yet to arrive. */
+  readonly #knownTo = new Map<string, number>();
   /** The keys whose expiry this node has restored, while a member may lack their deletion. */
   readonly #restored = new Map<string, Dot>();
   #nextSweepAt = Number.NEGATIVE_INFINITY;
@@ -62,10 +69,12 @@ export class KeptExpiries {
   constructor(access: Access) {
     this.#access = access;
     const { replica } = access;
-    const { cells, expiryIndex, slots, vv } = replica;
+    const { actors, cells, expiryIndex, slots, vv } = replica;
     expiryIndex.onStripped = (cell) => {
-      const wasNew = this.#newlyTimed.has(cell);
-      if (this.#hasSurvivor(cell)) this.#stripped.set(cells.name(cell), { arrived: vv.clone(), wasNew });
+      if (!this.#hasSurvivor(cell)) return;
+      const writer = actors.get(slots.actor(latestSlot(slots, cells.head(cell)))).node;
+      const wasUnknown = (this.#newlyTimed.get(cell) ?? 0) > (this.#knownTo.get(writer) ?? 0);
+      this.#stripped.set(cells.name(cell), wasUnknown ? vv.clone() : undefined);
     };
     expiryIndex.onTimed = (cell) => {
       const slot = latestSlot(slots, cells.head(cell));
@@ -90,8 +99,7 @@ export class KeptExpiries {
     if ((!isSweep && this.#stripped.size === 0) || !mayWriteInBackground(replica, this.#access, 'joined')) return;
     let test: HasMovedOn | undefined;
     const hasMovedOn: HasMovedOn = (write) => (test ??= ids?.order.testOfMovedClients())?.(write) === true;
-    for (const [key, { arrived, wasNew }] of takeSome(this.#stripped))
-      this.#giveBack(key, wasNew ? arrived : undefined, hasMovedOn);
+    for (const [key, arrived] of takeSome(this.#stripped)) this.#giveBack(key, arrived, hasMovedOn);
     let hasBacklog = false;
     if (isSweep) {
       const isSettled = this.#testOfSettled();
@@ -118,14 +126,20 @@ export class KeptExpiries {
 
   #forgetSettledTimes(): void {
     const { cluster, self, vv } = this.#access.replica;
-    const settled = cluster.settled(vv).get(self);
+    const [settled, atPresent, absent] = [
+      cluster.settled(vv).get(self),
+      cluster.settled(vv, 'present').get(self),
+      cluster.absent(),
+    ];
+    for (const { node } of cluster.otherRuns())
+      if (!absent.includes(node)) this.#knownTo.set(node, Math.max(atPresent, this.#knownTo.get(node) ?? 0));
     for (const [cell, dot] of this.#newlyTimed) {
-      if (dot > settled) return;
+      if (dot > settled && this.#newlyTimed.size <= MAX_NEWLY_TIMED) return;
       this.#newlyTimed.delete(cell);
     }
   }
 
-  /** @param arrived the writes before the loss of the expiry, if this node had just given the key its first one */
+  /** @param arrived as in `#stripped` */
   #giveBack(key: string, arrived: VersionVector | undefined, hasMovedOn: HasMovedOn): void {
     const { cells, slots } = this.#access.replica;
     const cell = this.#access.expiryCell(key);
