@@ -69,7 +69,9 @@ export async function judge(
       const key = (step === undefined ? / of ([^:]+)/.exec(subject) : /'\w+(\.\w+)/.exec(step.code))?.[1] ?? '';
       const shrunk = await shrink(part, key, async (one) => (await find(one)) !== undefined);
       const failure = { program: shrunk, difference: (await find(shrunk))! };
-      const row = table.findIndex((one) => matches(one, failure));
+      const [before, now] = await outcomesOf(shrunk);
+      const acceptsMore = [...before.refusals.keys()].some((id) => !now.refusals.has(id));
+      const row = table.findIndex((one) => matches(one, failure) && (acceptsMore || one.acceptsMore !== true));
       const cause = shrunk.steps.findLast(({ forms }) => forms.length > 0);
       if (row < 0 || cause === undefined) return { failure, rows: [...rows], accepted };
       rows.add(row);
