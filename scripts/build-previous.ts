@@ -1,4 +1,4 @@
 /** Builds the previous releases in advance, so that the files of test/release do not each build them. */
-import { buildOf, OLDEST, PREVIOUS, RELEASE_0_6 } from './previous.js';
+import { buildOf, PREVIOUS, REFUSED } from './previous.js';
 
-for (const release of [PREVIOUS, OLDEST, RELEASE_0_6]) buildOf(release);
+for (const release of [PREVIOUS, REFUSED]) buildOf(release);

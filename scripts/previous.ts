@@ -11,10 +11,8 @@ import { pathToFileURL } from 'node:url';
 import type { Release } from '../src/testing/simulator/release.js';
 
 export const PREVIOUS: string = process.env['PREVIOUS'] ?? '35cb3a53';
-/** The release before the latest one. Its nodes and SDKs must work with the present build as well. */
-export const OLDEST: string = '57db8974';
-/** The last release without rows and scopes, whose refusals some tests check. */
-export const RELEASE_0_6: string = 'd9d9df55';
+/** The release before that one. Its nodes must be refused, and its data must open. */
+export const REFUSED: string = '57db8974';
 
 /** Returns the folder of the release's build. */
 export function buildOf(release: string): string {
@@ -69,21 +67,6 @@ export function commandOf(build: string): string {
 export async function releaseOf(build: string): Promise<Release> {
   const { href } = pathToFileURL(join(build, 'dist', 'testing', 'simulator', 'release.js'));
   const { CURRENT } = (await import(/* @vite-ignore */ href)) as { readonly CURRENT: Release };
-  // Before release 0.6, `CURRENT` does not name its protocol, and release 0.2 lacks this file.
-  const file = join(build, 'dist', 'base', 'protocol-version.js');
-  const { PROTOCOL: protocol } = (
-    existsSync(file) ? await import(/* @vite-ignore */ pathToFileURL(file).href) : { PROTOCOL: 1 }
-  ) as { PROTOCOL: number };
-  // Earlier releases estimate other quantiles from the same state, and the model knows only the present ones.
-  const types = CURRENT.types.filter((type) => protocol > 4 || type !== 'quantiles');
-  const store: Release['store'] = (options) => {
-    const engine = CURRENT.store(options);
-    const { slots } = engine.replica;
-    // The models apply some functions of this build to its slots, which have no tails before release 0.6.
-    if (protocol <= 4)
-      Object.assign(slots, { nextActive: (slot: number) => slots.next(slot), tailOf: () => undefined });
-    return engine;
-  };
   // A copy, because the simulator tells releases apart by their identity, and may itself run from this build.
-  return { ...CURRENT, protocol, types, store };
+  return { ...CURRENT };
 }

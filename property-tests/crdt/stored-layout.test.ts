@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { ActorTable } from '../../src/base/actor.js';
 import { Reader, Writer } from '../../src/base/bytes.js';
-import { SENT_CHUNKS } from '../../src/base/protocol-version.js';
+import { PROTOCOL } from '../../src/base/protocol-version.js';
 import type { Crdt } from '../../src/crdt/crdt.js';
 import { append, log } from '../../src/crdt/log/log.js';
 import { Slots } from '../../src/crdt/memory/slots.js';
@@ -54,9 +54,8 @@ describe.each([
     for (const seed of seeds(extent(8, 40))) {
       const end = 20 + ((seed * 37) % 600);
       const original = written(aCell(), seed, 1, end);
-      const stored = original.bytes(undefined, SENT_CHUNKS);
+      const stored = original.bytes(undefined, PROTOCOL);
       expect(stored).not.toEqual(original.bytes());
-      expect(original.bytes(undefined, SENT_CHUNKS - 1)).toEqual(original.bytes());
       const copy = aCell().merge(aCell().read(stored));
       expect(shown(copy)).toEqual(shown(original));
       expect(shown(written(copy, seed, end, end + 60))).toEqual(shown(written(original, seed, end, end + 60)));
@@ -70,7 +69,7 @@ describe.each([
     const local = [actors.intern('b', 1), actors.intern('a', 1)].toReversed();
     const [slots, top, w] = [new Slots(actors), original.top.clone(), new Writer()];
     for (const actor of local) top.set(actor, LAST_DOT);
-    const stored = new Reader(original.bytes(undefined, SENT_CHUNKS));
+    const stored = new Reader(original.bytes(undefined, PROTOCOL));
     type.canonical(slots, type.read(slots, stored, { actor: (sent) => local[sent], top }), w);
     expect(Buffer.from(w.finish()).toString('hex')).toBe(original.canonical());
   });
@@ -79,7 +78,7 @@ describe.each([
     const refusals = new Set<string>();
     for (const seed of seeds(extent(400, 3000))) {
       const random = Random.seeded(seed);
-      const bytes = written(aCell(), seed % 20, 1, 16).bytes(undefined, SENT_CHUNKS);
+      const bytes = written(aCell(), seed % 20, 1, 16).bytes(undefined, PROTOCOL);
       bytes[random.below(bytes.length)] = random.pick([0, 1, 64, 127, 128, 255, random.below(256)]);
       const cell = aCell();
       try {

@@ -46,7 +46,7 @@ export class Node {
       ...(dropsTombstones && { maxGhosts: 0, newcomerMs: 0 }),
     });
     const { store } = this.inLab;
-    store.replica.rows.policy.patience = type === 'row' ? 0 : Infinity;
+    if (type !== 'row') store.replica.rows.policy.minFields = Infinity;
     const internalErrors = { run: (work) => work(), report: (error) => assertNever(error) };
     const options = { store, identity: { node: name, region: name, incarnation: 1 }, internalErrors };
     const [timers, times] = [{ after: () => ignore }, { graceMs: 10_000, retentionMs: 3_600_000 }];

@@ -1,10 +1,9 @@
 /** Rows must be invisible: a cluster that folds documents behaves like one that never does. */
 import { expect, it, vi } from 'vitest';
-import { ROWS } from '../../src/base/protocol-version.js';
+import { MIN_ROW_FIELDS } from '../../src/store/replica/rows/row-policy.js';
 import { finish } from '../../src/base/steps.js';
-import { refoldMaps } from '../../src/store/writes/elements/refolding.js';
+import { refoldMaps } from '../../src/node/storage/migrations/refolding.js';
 import { DigestRun } from '../../src/store/replica/digests/exact-digest.js';
-import { isUniform } from '../../src/crdt/row/stored-row.js';
 import { removeVersion, renewFields, versionsAt } from '../../src/store/data-types/versions.js';
 import { Rows } from '../../src/store/replica/rows/rows.js';
 import { JournalReader } from '../../src/sync/journal/journal-reader.js';
@@ -108,23 +107,17 @@ function observe(db, events) {
   return () => [Object.fromEntries(shown), table, calls.count({ 'note[]': 'x' }), calls.totals({ wait: 2 }).value()];
 }
 
-const hasOlderPeer = (seed) => seed % 3 === 0;
-
-function run(seed, patience) {
+function run(seed, minFields) {
   const random = Random.seeded(seed);
   const lab = new Lab();
   const options = { sliceCells: random.pick([8, 2000]), scrubMs: Infinity };
-  const [a, b] = [
-    lab.start('a', options),
-    lab.start('b', { ...options, ...(hasOlderPeer(seed) && { protocol: ROWS }) }),
-  ];
+  const [a, b] = [lab.start('a', options), lab.start('b', options)];
   const stores = [a.store, b.store];
   lab.link(a, b);
   lab.run(500);
   const events = new Set<string>();
   const views = stores.map((db) => {
-    db.gate.use(ROWS, 'the test');
-    db.replica.rows.policy.patience = patience;
+    db.replica.rows.policy.minFields = minFields;
     return observe(db, events);
   });
   const copy = store('copy');
@@ -135,7 +128,7 @@ function run(seed, patience) {
     return message !== undefined;
   };
   const seen: unknown[] = [];
-  let [folded, varied] = [0, 0];
+  let folded = 0;
   for (let round = 0; round < 16; round++) {
     const anId = () => `${3 * round + random.below(12)}`;
     const db = random.pick(stores);
@@ -165,22 +158,19 @@ function run(seed, patience) {
     events.clear();
     snapshot.close();
     folded += db.replica.slots.foldedFields;
-    db.replica.cells.forEach((cell) => {
-      if (db.replica.rows.isFolded(cell) && !isUniform(db.replica.slots, db.replica.cells.head(cell))) varied++;
-    });
   }
   lab.run(4000, 50);
   while (save());
-  copy.replica.rows.policy.patience = patience;
-  finish(refoldMaps(copy.replica));
+  copy.replica.rows.policy.minFields = minFields;
+  finish(refoldMaps(copy.replica, /* fewFields */ 0));
   for (let id = 0; id < 60; id++) seen.push(copy.map(`calls:${id}`).entries(), copy.map(`calls:${id}`).size());
   expect([b.store.digest(), copy.digest()]).toEqual([a.store.digest(), a.store.digest()]);
-  return { seen, folded, varied };
+  return { seen, folded };
 }
 
 it.each(seeds(extent(3, 60, 6)))('rows change no value, event or export, with seed %i', (seed) => {
-  const [rows, cells] = [run(seed, 0), run(seed, Infinity)];
-  expect([rows.folded > 50, rows.varied > 0, cells.folded]).toEqual([true, !hasOlderPeer(seed), 0]);
+  const [rows, cells] = [run(seed, MIN_ROW_FIELDS), run(seed, Infinity)];
+  expect([rows.folded > 50, cells.folded]).toEqual([true, 0]);
   rows.seen.forEach((one, i) => expectEqual(one, cells.seen[i]));
 });
 

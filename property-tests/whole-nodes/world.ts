@@ -218,7 +218,6 @@ export class World implements Environment {
     this.runIn(process, async () => {
       this.say(`START with a clock error of ${process.skewMs} ms`);
       this.program.import('base/assert.js').verifying.isOn = true;
-      this.program.import('store/replica/rows/row-policy.js').ROW_DEFAULTS.patience = 1;
       await this.#serve(process, await this.#createNode(name, isUnnamed));
     });
   }

@@ -53,7 +53,7 @@ export const ERRORS = {
   UNKNOWN_TYPE:
     'A node does not know a data type that the cluster uses, or that is about to be used; the message names both. Register the type in every process before its node is created, or upgrade that node, and restart it. A client that uses a type which its own node lacks ends with this error.',
   UNSUPPORTED_VERSION:
-    'The two sides speak different versions of the protocol. Upgrade the side with the lower version. A release works with the two before it.',
+    'The two sides speak different versions of the protocol. Upgrade the side with the lower version. A release works with the one before it.',
   WRONG_CLUSTER: 'The other side belongs to another cluster. Check --cluster, --partitions and --join on both sides.',
   NOT_A_MEMBER:
     'The wrong node answers at the address of a cluster member, so no connection is made. It probably belongs to another cluster that now uses the address, or it is a member that advertises a different address. Give each cluster its own --cluster name, and each node its own address (--advertise); to add the node to this cluster, start it with --join.',

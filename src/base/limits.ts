@@ -18,9 +18,8 @@ export const MAX_RESERVED_KEY_BYTES: number = MAX_KEY_BYTES + 80;
 export const MAX_VALUE_BYTES: number = (64 << 20) + 1024;
 /** As long as a value, because job queues move the items of lists into sorted sets. */
 export const MAX_ELEMENT_BYTES: number = (64 << 20) + 1024;
-/** The limits of protocol 1. Anything larger must pass the version gate (store/writes/large-items.ts). */
+/** Fast paths and the ordinary check of memory assume items of at most these sizes. */
 export const SMALL_KEY_BYTES: number = 1024;
-export const SMALL_RESERVED_KEY_BYTES: number = SMALL_KEY_BYTES + 80;
 export const SMALL_ELEMENT_BYTES: number = 4096;
 export const SMALL_VALUE_BYTES: number = 1 << 20;
 /** Nesting of a value. Deeper values are refused, because recursion could overflow the stack. */

@@ -77,7 +77,7 @@ export async function importRecords(file: string, flags: ImportFlags & RecordFla
   );
 }
 
-/** The order of the columns is a nicety, and a node of release 0.3 does not keep it. So failures are ignored. */
+/** The order of the columns is a nicety, so failures are ignored. */
 async function noteColumns(node: string, collection: string, names: readonly string[]): Promise<void> {
   await post(node, columnsPath(collection), names).catch(() => undefined);
 }

@@ -118,7 +118,7 @@ export interface Crdt {
   forget(slots: Slots, head: number, otherContext: VersionVector): number;
   /**
    * Encodes the state, or only the part that a replica covering `since` can lack. `top` is the sender's version vector.
-   * @param protocol a version that the receiver is known to support
+   * @param protocol the version of a link whose transfer may carry chunks as they are stored
    */
   write(
     slots: Slots,
@@ -234,7 +234,7 @@ export interface Crdt {
    */
   readonly copyParts?: (from: never, actors: readonly number[], into?: never) => unknown;
   /**
-   * @internal Like `write`, but omits what only releases before 0.6 need. If it returns false, it has written
+   * @internal Like `write`, but omits what the receiver knows of past writers. If it returns false, it has written
    * nothing. The result can only be merged into a replica, and not with other parts (`divide`).
    * @param applied the part of `since` that the receiver has applied before the frame arrives
    */

@@ -45,7 +45,7 @@ export class Link implements Origin {
   usesZstd = false;
   /** False while the transport applies backpressure. The driver sets it through `Replicator.writable`. */
   writable = true;
-  /** Whether no frames may pass, because this replica lacks values (replication/freed-values.ts). */
+  /** Whether no frames may pass, because this replica lacks values (replication/missing-values.ts). */
   isIsolated = false;
   /** The shortest round trip that heartbeats have measured, which tells how far away the peer is. */
   leastRttMs: number = Number.POSITIVE_INFINITY;

@@ -295,14 +295,14 @@ export class Replicator {
     this.actorReuse.tick(now);
     this.membership.tick(now);
     this.inquiries.tick(now);
-    if (this.receiver.freedValues.blocker === undefined) this.scrub.tick(now);
+    if (this.receiver.missingValues?.blocker === undefined) this.scrub.tick(now);
     if (scrubs) this.runScrub(now, ALWAYS);
     this.#cleanUpClosedLinks();
   }
 
   /** Reads cells for the comparisons with peers. Returns whether more can be read now. */
   runScrub(now: number, hasTime: HasTime): boolean {
-    if (this.receiver.freedValues.blocker !== undefined) return false;
+    if (this.receiver.missingValues?.blocker !== undefined) return false;
     this.scrub.run(now, hasTime);
     return this.scrub.hasWork;
   }

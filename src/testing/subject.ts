@@ -68,8 +68,6 @@ export interface Inspector {
 
 /** The surroundings of an operation in a simulated world. */
 export interface Scene {
-  /** Whether the store has passed the version gate, so that new kinds of writes take no extra dot. */
-  readonly isUpgraded?: boolean;
   readonly store: Engine;
   readonly random: Random;
   readonly inspector: Inspector;

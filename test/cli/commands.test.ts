@@ -383,14 +383,10 @@ it('lists every command under a heading that names its purpose', async () => {
   expect(out).not.toMatch(/^Commands:/m);
 });
 
-it.each(['0.7', '0.8'])(
-  'merganser evict warns only if a survivor may be older than 0.8: %s',
-  async (compatibleWith) => {
-    const us = await aNode({ region: 'us', node: 'us-1', compatibleWith });
-    await aNode({ region: 'eu', node: 'eu-1', compatibleWith: '0.6', join: [urlOf(us)] });
-    await vi.waitFor(() => expect(us.status().peers).toMatchObject([{ state: 'live' }]));
-    const { err } = await run(['evict', 'eu-1', '--at', urlOf(us)]);
-    expect(err).toMatch(compatibleWith === '0.7' ? /^warning: us-1 may run a release before 0\.8/ : /^BAD_ARGUMENT/);
-    expect(err).toMatch(/only if it is gone for good.*network partition.*--yes/);
-  },
-);
+it('merganser evict asks for a confirmation', async () => {
+  const us = await aNode({ region: 'us', node: 'us-1' });
+  await aNode({ region: 'eu', node: 'eu-1', join: [urlOf(us)] });
+  await vi.waitFor(() => expect(us.status().peers).toMatchObject([{ state: 'live' }]));
+  const { err } = await run(['evict', 'eu-1', '--at', urlOf(us)]);
+  expect(err).toMatch(/^BAD_ARGUMENT.*only if it is gone for good.*network partition.*--yes/);
+});

@@ -54,11 +54,6 @@ it('asks the others with the secret of the cluster', async () => {
   await expect.poll(() => obstaclesAt(us, 4, { MERGANSER_SECRET: SECRET })).toBe('');
 });
 
-it('names nodes whose upgrade is incomplete', async () => {
-  const [us] = await aPair({ compatibleWith: '0.6' });
-  expect(await obstaclesAt(us, 4)).toContain('eu runs an earlier release, or has --compatible-with');
-});
-
 it('allows only a number that completes a split, and no message advises an eviction', async () => {
   let [us, eu] = await aPair({ dropAfterMs: 1 });
   eu = await split(eu, 2);

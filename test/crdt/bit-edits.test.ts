@@ -6,11 +6,10 @@ import { decodeLog, encodeLog } from '../../src/crdt/register/bit-edits.js';
 import { MAX_LOGGED_EDITS, SHORT_LOG } from '../../src/crdt/register/register-bits.js';
 import { register } from '../../src/crdt/register/register.js';
 import { headerOf } from '../../src/crdt/register/register-writes.js';
-import { boundOf } from '../../src/node/frontends/redis/containers/scores.js';
 import { setBit, writtenRanges } from '../../src/node/frontends/redis/strings/bits.js';
 import { bytesOf } from '../../src/testing/models/bits.js';
 import { code } from '../error-code.js';
-import { EPOCH_MS, Lab, type LabNode, pair } from '../sync/lab.js';
+import { EPOCH_MS, type Lab, type LabNode, pair } from '../sync/lab.js';
 
 function bytesAt({ store }: LabNode): Uint8Array {
   return bytesOf(store.register<string | Uint8Array>('k').get() ?? '');
@@ -111,15 +110,6 @@ it('the bits of an expired period do not return with a region that was away', ()
     write(a, 1, [2], 1);
   });
   for (const node of [a, b]) expect([[...bytesAt(node)], node.store.ttl('k')]).toEqual([[0b00100000], Infinity]);
-});
-
-it('edits and bounded scores wait for the version gate', () => {
-  const lab = new Lab();
-  const [a, b] = [lab.start('a'), lab.start('b', { protocol: 2 })];
-  lab.link(a, b);
-  lab.run(200);
-  const { dot } = a.store;
-  expect([write(a, 1, [0], 1), boundOf(a.store, ['gt']), a.store.dot]).toEqual([false, undefined, dot]);
 });
 
 it('a damaged log is refused', () => {

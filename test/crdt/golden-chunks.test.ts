@@ -19,7 +19,7 @@ function received(type, hex) {
 const callOf = (n) => (n === 9 ? 'busy' : { to: `n${n}`, seconds: n });
 const hexOf = (cell) => Buffer.from(cell.bytes(undefined, 4)).toString('hex');
 
-it('reads and writes the chunks of a log in protocol 4', () => {
+it('reads and writes the chunks of a log', () => {
   const cell = received(log, LOG);
   const entries = entriesOf(cell.slots, cell.head).newerThan();
   expect(entries.map((entry) => [entry.time, valueOf(entry)])).toEqual(
@@ -39,7 +39,7 @@ it('reads and writes the chunks of a log in protocol 4', () => {
   expect(hexOf(written)).toBe(LOG.replace(plain, packed));
 });
 
-it('reads and writes the chunks of a window in protocol 4', () => {
+it('reads and writes the chunks of a window', () => {
   const cell = received(window, WINDOW);
   const expected = new Map(Array.from({ length: 149 }, (_, i) => [(i + 1) * 60_000, i + 1])).set(180_000, 153);
   expect(buckets(cell.slots, cell.head, 0, 1e9)).toEqual(expected);

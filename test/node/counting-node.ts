@@ -36,10 +36,6 @@ import { createNode } from ${urlOf('node/index')};
 import { TransactionReader } from ${urlOf('protocol/transaction')};
 import { Cells, NO_PARENT } from ${urlOf('store/replica/cells/cells')};
 import { engineOf } from ${urlOf('store/engine')};
-import { ROW_DEFAULTS } from ${urlOf('store/replica/rows/row-policy')};
-
-// As in a node that has written its first thousand documents.
-ROW_DEFAULTS.patience = 0;
 
 const counts = { heapBytes: 0, lookups: 0, cells: 0, decodings: 0 };
 function count(name, { prototype }, method, applies = () => true) {

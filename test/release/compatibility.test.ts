@@ -7,7 +7,7 @@ import { freePort } from '../processes/free-port.js';
 import { RegionProcess } from '../processes/region-process.js';
 import { run } from '../cli/run.js';
 import { aClient, aFolder, atTheEnd } from '../node/nodes.js';
-import { aPreviousClient, OLDEST_PROGRAM, PREVIOUS_PROGRAM } from './previous-build.js';
+import { aPreviousClient, PREVIOUS_PROGRAM } from './previous-build.js';
 import { expectSamples, writeSamples } from '../node/samples.js';
 
 describe.each(['1', '4'])('with --partitions %s, a node', (partitions) => {
@@ -23,41 +23,35 @@ describe.each(['1', '4'])('with --partitions %s, a node', (partitions) => {
     return node;
   }
 
-  it.each([
-    ['previous', PREVIOUS_PROGRAM],
-    ['oldest', OLDEST_PROGRAM],
-  ])(
-    'opens the data folder of the %s release after a stop or a kill, and leaves it fit for a rollback',
-    async (_, earlier) => {
-      const [stopped, killed] = [await aFolder(), await aFolder()];
-      const old = await aServer(earlier, '--data', stopped);
-      const writer = await aClient(old.url, { durable: 'disk' });
-      await writeSamples(writer, old.url);
-      await writer.window('hours', { bucket: '1h' }).add(1);
-      await writer.close();
-      await old.kill();
-      await cp(stopped, killed, { recursive: true, filter: (file) => !file.endsWith('lock') });
-      await old.start();
-      await old.stop();
-      const starts = [
-        [PROGRAM, stopped, 99],
-        [PROGRAM, killed, 99],
-        [earlier, killed, 98],
-      ] as const;
-      for (const [program, folder, balance] of starts) {
-        const node = await aServer(program, '--data', folder);
-        const db = await aClient(node.url);
-        await expectSamples(db, node.url);
-        await db.bounded('account').decrement(1, { timeoutMs: 60_000 });
-        expect(await db.bounded('account').value()).toBe(balance);
-        await db.window('hours', { bucket: '1h' }).add(1);
-        expect(await db.window('hours').sum(0, Number.MAX_SAFE_INTEGER)).toBe(101 - balance);
-        expect(await db.settings('hours')).toMatchObject({ bucket: 3_600_000 });
-        await db.close();
-        await node.stop();
-      }
-    },
-  );
+  it('opens the data folder of the previous release after a stop or a kill, and leaves it fit for a rollback', async () => {
+    const [stopped, killed] = [await aFolder(), await aFolder()];
+    const old = await aServer(PREVIOUS_PROGRAM, '--data', stopped);
+    const writer = await aClient(old.url, { durable: 'disk' });
+    await writeSamples(writer, old.url);
+    await writer.window('hours', { bucket: '1h' }).add(1);
+    await writer.close();
+    await old.kill();
+    await cp(stopped, killed, { recursive: true, filter: (file) => !file.endsWith('lock') });
+    await old.start();
+    await old.stop();
+    const starts = [
+      [PROGRAM, stopped, 99],
+      [PROGRAM, killed, 99],
+      [PREVIOUS_PROGRAM, killed, 98],
+    ] as const;
+    for (const [program, folder, balance] of starts) {
+      const node = await aServer(program, '--data', folder, '--compatible-with', '0.9');
+      const db = await aClient(node.url);
+      await expectSamples(db, node.url);
+      await db.bounded('account').decrement(1, { timeoutMs: 60_000 });
+      expect(await db.bounded('account').value()).toBe(balance);
+      await db.window('hours', { bucket: '1h' }).add(1);
+      expect(await db.window('hours').sum(0, Number.MAX_SAFE_INTEGER)).toBe(101 - balance);
+      expect(await db.settings('hours')).toMatchObject({ bucket: 3_600_000 });
+      await db.close();
+      await node.stop();
+    }
+  });
 
   it('reads the backups and exports of the previous release', async () => {
     const old = await aServer(PREVIOUS_PROGRAM);
@@ -76,8 +70,8 @@ describe.each(['1', '4'])('with --partitions %s, a node', (partitions) => {
     }
   });
 
-  it('gets a copy of the oldest release, with its leased members', async () => {
-    const [old, { url }] = [await aServer(OLDEST_PROGRAM), await aServer(PROGRAM)];
+  it('gets a copy of the previous release, with its leased members', async () => {
+    const [old, { url }] = [await aServer(PREVIOUS_PROGRAM), await aServer(PROGRAM)];
     const db = await aPreviousClient(old.url);
     const words = ['import', old.url, '--once', '--at', url];
     await db.presence('viewers').join('supervisor');

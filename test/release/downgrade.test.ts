@@ -9,7 +9,6 @@ import { readSettings } from '../../src/cli/settings/settings.js';
 import { startForTest } from '../../src/node/create-node.js';
 import { SYSTEM_CLOCK } from '../../src/node/runtime/wall-clock.js';
 import { RESERVED } from '../../src/store/replica/reserved-names.js';
-import { ROW_DEFAULTS } from '../../src/store/replica/rows/row-policy.js';
 import { run } from '../cli/run.js';
 import { blocksOf } from '../example-code.js';
 import { aClient, aFolder, atTheEnd, urlOf } from '../node/nodes.js';
@@ -81,9 +80,6 @@ it.each([1, 2])(
   'a cluster with %d partitions returns to the previous release',
   { timeout: 600_000 },
   async (partitions) => {
-    const { patience } = ROW_DEFAULTS;
-    ROW_DEFAULTS.patience = 0;
-    atTheEnd(() => void (ROW_DEFAULTS.patience = patience));
     const us = await aMachine('us', partitions, []);
     await us.old.bootstrap();
     const eu = await aMachine('eu', partitions, [us.old.url]);

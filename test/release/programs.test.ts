@@ -1,13 +1,11 @@
-/** The examples, the manual and the public tests of the previous release, against the present build. */
+/** The examples and the manual of the previous release, against the present build. */
 import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join, relative } from 'node:path';
+import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { extent } from '../../property-tests/runs.js';
 import { buildOf, PREVIOUS } from '../../scripts/previous.js';
 import { root } from '../example-code.js';
-import { hasChanged } from './changed-tests.js';
-import { INTENDED, INTENDED_EDITS } from './intended-differences.js';
+import { INTENDED_EDITS } from './intended-differences.js';
 
 const previous = buildOf(PREVIOUS);
 const scratch = mkdtempSync(join(root, '.cache', 'programs-'));
@@ -16,12 +14,6 @@ afterAll(() => rmSync(scratch, { recursive: true }));
 const GLOBALS = `declare const db: import('merganser/client').Database;
 declare const node: import('merganser').MerganserNode;
 declare const store: import('merganser').Store;`;
-const ENTRY = /^(?:(?:node|client|react|testing)\/index|protocol\/type-kit)\.js$/;
-/** The tests of the flags of V8 look inside the server. */
-const OF_ENGINE = /turbofan|young-generation/;
-const USERS_TESTS = /^test\/(?:client|node|cli|examples|react|deprecated)\//;
-/** The internal modules that helpers of the public tests import, and that have moved since. */
-const MOVED_IMPORTS = [{ file: 'test/node/nodes.ts', from: 'src/store/escrow/', to: 'src/store/writes/escrow/' }];
 
 function filesIn(folder, ending) {
   const names = readdirSync(join(previous, folder), { recursive: true, encoding: 'utf8' });
@@ -91,7 +83,7 @@ async function typeErrorsIn(project) {
 }
 
 const project = aProject('present', root);
-for (const { file, from, to } of [...MOVED_IMPORTS, ...INTENDED_EDITS])
+for (const { file, from, to } of INTENDED_EDITS)
   writeFileSync(join(project, file), readFileSync(join(project, file), 'utf8').replace(from, to));
 
 it('the examples and the manual compile as before', async () => {
@@ -114,40 +106,3 @@ it('the call centre replays a day', async () => {
     output: expect.stringContaining('the three regions agree'),
   });
 });
-
-it('the programs of the manual, and the tests that import only entries of the package, pass', async () => {
-  const { suiteOf } = await import(/* @vite-ignore */ join(project, 'test/suites.ts'));
-  const isPublic = (file) =>
-    [...readFileSync(join(previous, file), 'utf8').matchAll(/^import (?!type)[^;]*from '[./]*src\/(.*)';$/gm)].every(
-      ([, path]) => ENTRY.test(path),
-    );
-  const candidates = filesIn('test', '.test.ts').filter(
-    (file) => USERS_TESTS.test(file) && !OF_ENGINE.test(file) && suiteOf(file) === 'regular' && isPublic(file),
-  );
-  const all = [...candidates, 'test/types.test.ts', 'test/tutorial.test.ts'];
-  const hasIntended = (file) => INTENDED.some(({ test }) => readFileSync(join(previous, file), 'utf8').includes(test));
-  // An unchanged test has already run as a present one. One file always runs, because no filter would select all.
-  const files = extent(
-    all.filter((file, i) => i === 0 || hasIntended(file) || hasChanged(previous, file)),
-    all,
-  );
-  const { output } = await run(
-    project,
-    'vitest/vitest.mjs',
-    'run',
-    '--mode',
-    'built',
-    // Released tests cannot be mended, and one of them needs a replication within 100 ms.
-    '--retry=1',
-    ...files,
-    '-t',
-    `^${INTENDED.map(({ test }) => `(?!.*${test.replaceAll(/[^\w ]/g, '.')})`).join('')}`,
-  );
-  const { testResults, numPendingTests, numPassedTests } = JSON.parse(
-    readFileSync(join(project, '.cache/reports/built.json'), 'utf8'),
-  );
-  const failed = testResults.filter(({ status }) => status === 'failed').map(({ name }) => relative(project, name));
-  expect(failed.length === 0 ? '' : `${failed.join()}\n${output.slice(-20_000)}`).toBe('');
-  expect(testResults.map(({ name }) => relative(project, name))).toEqual(expect.arrayContaining(files));
-  expect([numPendingTests, numPassedTests > extent(0, 100)]).toEqual([INTENDED.length, true]);
-}, 900_000);

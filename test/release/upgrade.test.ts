@@ -4,13 +4,12 @@ import type { Database } from '../../src/client/index.js';
 import { Cluster } from '../processes/cluster.js';
 import { freePort } from '../processes/free-port.js';
 import { Pace } from '../../scripts/chaos/pace.js';
-import { buildOf, commandOf, OLDEST, PREVIOUS as LATEST } from '../../scripts/previous.js';
 import { RegionProcess } from '../processes/region-process.js';
 import { PROGRAM } from '../../src/node/assembly/server-process.js';
 import { waitUntilLinked, waitUntilEqual } from '../processes/status.js';
 import { aClient, atTheEnd } from '../node/nodes.js';
 import { RawClient } from '../node/frontends/redis/raw-client.js';
-import { aPreviousClient, OLDEST_PROGRAM, PREVIOUS_PROGRAM as PREVIOUS } from './previous-build.js';
+import { aPreviousClient, PREVIOUS_PROGRAM as PREVIOUS } from './previous-build.js';
 
 const REGIONS = ['a', 'b', 'c'] as const;
 type Region = (typeof REGIONS)[number];
@@ -38,7 +37,7 @@ async function everywhere<T>(cluster: Cluster<Region>, look: (db: Database) => P
 
 describe('nodes of the previous release and of the present build', () => {
   it('replicate every data type in both directions', async () => {
-    const cluster = await aCluster('beside', (region) => ({ a: OLDEST_PROGRAM, b: PROGRAM, c: PREVIOUS })[region]);
+    const cluster = await aCluster('beside', (region) => (region === 'b' ? PROGRAM : PREVIOUS));
     const clients = await Promise.all(REGIONS.map((region) => aClient(cluster.region(region).clientUrl)));
     const large = 'x'.repeat(100_000);
     for (const [at, db] of clients.entries()) {
@@ -74,58 +73,63 @@ describe('nodes of the previous release and of the present build', () => {
     expect(await clients[1]?.settings('w')).toMatchObject({ bucket: 60_000 });
   });
 
-  it.each([LATEST, OLDEST])(
-    'lose no write while a cluster of %s is upgraded under load',
-    async (release) => {
-      const cluster = await aCluster('rolling', () => commandOf(buildOf(release)));
-      // Applications are not upgraded together with their servers.
-      const clients = await Promise.all(
-        REGIONS.map((region) => aPreviousClient(cluster.region(region).clientUrl, release)),
-      );
-      const over = new AbortController();
-      const pace = new Pace();
-      const writes = REGIONS.map(() => 0);
-      const write = async (db: Database, at: number): Promise<void> => {
-        while (!over.signal.aborted) {
-          await Promise.all([
-            db.counter('c').increment(1),
-            db.counter(`of ${at}`).increment(1),
-            db.set('s').add(`${at} ${writes[at]}`),
-          ]);
-          writes[at] = (writes[at] as number) + 1;
-          await pace.pause();
-        }
-      };
-      const writers = clients.map(write);
-      const more = async (): Promise<void> => {
-        const before = [...writes];
-        const least = (): number => Math.min(...writes.map((n, at) => n - (before[at] as number)));
-        await vi.waitFor(() => expect(least()).toBeGreaterThan(10));
-      };
-      for (const region of REGIONS) {
-        const node = cluster.region(region);
-        await pace.atFullSpeed(async () => {
-          await more();
-          await node.stop();
-        });
-        node.program = PROGRAM;
-        await node.start();
-        await waitUntilLinked(cluster);
+  it('count each write once while a cluster is upgraded under load, with one step back', async () => {
+    const cluster = await aCluster('rolling', () => PREVIOUS);
+    // Applications are not upgraded together with their servers.
+    const clients = await Promise.all(REGIONS.map((region) => aPreviousClient(cluster.region(region).clientUrl)));
+    const over = new AbortController();
+    const pace = new Pace();
+    const writes = REGIONS.map(() => 0);
+    const write = async (db: Database, at: number): Promise<void> => {
+      while (!over.signal.aborted) {
+        await Promise.all([
+          db.counter('c').increment(1),
+          db.counter(`of ${at}`).increment(1),
+          // Each region sends the same ids.
+          db.counter('ids').increment(1, { id: `call ${writes[at]}` }),
+          db.set('s').add(`${at} ${writes[at]}`),
+        ]);
+        writes[at] = (writes[at] as number) + 1;
+        await pace.pause();
       }
-      await more();
-      over.abort();
-      await Promise.all(writers);
-      const total = writes.reduce((sum, n) => sum + n, 0);
-      const seen = await everywhere(cluster, async (db) => [
-        await db.counter('c').value(),
-        await db.set('s').size(),
-        await Promise.all(REGIONS.map((_, at) => db.counter(`of ${at}`).value())),
-      ]);
-      const all = [total, total, writes];
-      expect(seen).toEqual([all, all, all]);
-    },
-    300_000,
-  );
+    };
+    const writers = clients.map(write);
+    const more = async (): Promise<void> => {
+      const before = [...writes];
+      const least = (): number => Math.min(...writes.map((n, at) => n - (before[at] as number)));
+      await vi.waitFor(() => expect(least()).toBeGreaterThan(10));
+    };
+    const steps = [
+      ['a', PROGRAM],
+      ['b', PROGRAM],
+      ['a', PREVIOUS],
+      ['a', PROGRAM],
+      ['c', PROGRAM],
+    ] as const;
+    for (const [region, program] of steps) {
+      const node = cluster.region(region);
+      await pace.atFullSpeed(async () => {
+        await more();
+        await node.stop();
+      });
+      node.program = program;
+      await node.start();
+      await waitUntilLinked(cluster);
+    }
+    await more();
+    over.abort();
+    await Promise.all(writers);
+    const total = writes.reduce((sum, n) => sum + n, 0);
+    const seen = await everywhere(cluster, async (db) => [
+      await db.counter('c').value(),
+      await db.set('s').size(),
+      await Promise.all(REGIONS.map((_, at) => db.counter(`of ${at}`).value())),
+    ]);
+    const all = [total, total, writes];
+    expect(seen).toEqual([all, all, all]);
+    const ids = () => Promise.all(clients.map((db) => db.counter('ids').value()));
+    await expect.poll(ids).toEqual(REGIONS.map(() => Math.max(...writes)));
+  }, 300_000);
 
   it('relay commands to a present primary, which has a Sentinel port', async () => {
     const taken = new Set<number>();

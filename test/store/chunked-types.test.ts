@@ -2,7 +2,6 @@
 import { expect, it } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
 import { finish } from '../../src/base/steps.js';
-import { Responder } from '../../src/sync/scrub/responder.js';
 import { DigestWalk } from '../../src/store/replica/digests/digest-walk.js';
 import { cellDigest, cellDigestInSteps } from '../../src/store/replica/digests/digest.js';
 import { DigestRun } from '../../src/store/replica/digests/exact-digest.js';
@@ -95,15 +94,4 @@ it.each(TYPES)('a slice of a comparison or digest reads only some of many %ss', 
   expect(run(15)[0]).toBe(false);
   expect(run(15)[1]).toBe(db.digest());
   expect(run(100)[0]).toBe(true);
-});
-
-it.each(TYPES)('a comparison of %ss keeps the pace that a peer of 0.5 expects', (type) => {
-  const db = store();
-  FILL[type](db, 'k', 400);
-  const [older, newer] = [4, 5].map((protocol) => {
-    const side = new Responder(db.replica, { protocol }, { id: 1, vv: db.replica.vv, seed: 0, bits: 8 }, () => {});
-    for (let i = 0; i < 2; i++) side.step(10_000);
-    return side.work;
-  });
-  expect(older).toBeLessThan(newer / 3);
 });

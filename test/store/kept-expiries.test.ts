@@ -103,16 +103,6 @@ it('a key that one node creates anew outlives the late removal of its predecesso
   expect(shown()).toEqual([1, Infinity, 0]);
 });
 
-it('beside an older node, a deletion clears the expiry as before', () => {
-  const lab = new Lab();
-  const [a, b] = [lab.start('a'), lab.start('b', { protocol: 7 })];
-  lab.link(a, b);
-  lab.run(200);
-  a.store.counter('limit').increment(5, { ttl: MINUTE });
-  a.store.delete('limit');
-  expect(a.store.replica.expiryIndex.kept.size).toBe(0);
-});
-
 it('three nodes clear kept expiries as fast as they delete', () => {
   const lab = new Lab();
   const nodes = ['a', 'b', 'c'].map((name) => lab.start(name));

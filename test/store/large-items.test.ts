@@ -16,15 +16,8 @@ it.each<[string, (store: Engine) => unknown]>([
   ['document', (store) => store.collection('c').set('k', { a: 1, b: VALUE })],
   ['member', (store) => store.sorted('k').set(VALUE, 1)],
   ['score', (store) => store.sorted('k').set('m', 1e300)],
-])('a large %s waits until no member is old, and then replicates', (_, write) => {
+])('a large %s replicates', (_, write) => {
   const { lab, a, b } = pair();
-  const old = lab.start('old', { protocol: 1 });
-  lab.link(old, b);
-  lab.run(200);
-  expect(() => write(a.store)).toThrow(/upgrade or evict old/);
-  expect(a.store.keys()).toEqual([]);
-  lab.kill(old);
-  a.replicator.membership.evict('old', true, lab.now);
   write(a.store);
   lab.run(500);
   expect([b.store.keys().length, b.store.digest()]).toEqual([1, a.store.digest()]);

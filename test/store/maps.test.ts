@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import type { MapHandle } from '../../src/store/data-types/handles/map.js';
-import { Lab, type LabNode, pair } from '../sync/lab.js';
+import { cellsOf, Lab, type LabNode, pair } from '../sync/lab.js';
 import { code } from '../error-code.js';
 import { store } from './a-store.js';
 import { MAX_ELEMENT_BYTES } from '../../src/base/limits.js';
@@ -186,11 +186,8 @@ describe('a map in two regions', () => {
       expect(b.store.map('m').value()).toEqual(FILLED);
       b.store.map('m').clear();
       lab.run(3000);
-      for (const { store: db } of [a, b]) {
-        let cells = 0;
-        db.replica.cells.forEach(() => cells++);
-        expect([cells, db.replica.ghosts.count, db.size]).toEqual([0, 0, 0]);
-      }
+      for (const node of [a, b])
+        expect([cellsOf(node), node.store.replica.ghosts.count, node.store.size]).toEqual([0, 0, 0]);
     }
   });
 

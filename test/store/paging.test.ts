@@ -18,7 +18,7 @@ const SHAPES: Record<string, (db: Engine, key: string) => void> = {
 function filled(shape = 'maps', budget = BUDGET): Engine {
   const db = store();
   db.replica.pager.setLeastBudget(budget);
-  db.replica.rows.policy.patience = Infinity;
+  db.replica.rows.policy.minFields = Infinity;
   for (let i = 0; i < KEYS; i++) {
     SHAPES[shape]!(db, `key ${i}`);
     db.replica.orderTrees.releaseIdle();
@@ -80,7 +80,7 @@ itAtSize('neither reads nor deletions unpack more than the limit', () => {
 it('later generations of documents lie as close together as the first, and long-lived ones pin no pages', () => {
   const db = store();
   const { cells, containers, ghosts, rows, vv } = db.replica;
-  rows.policy.patience = Infinity;
+  rows.policy.minFields = Infinity;
   const KEPT = 500;
   const endings: number[][] = [];
   for (let i = 0; i < 8 * KEPT; i++) {

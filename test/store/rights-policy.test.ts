@@ -95,14 +95,14 @@ describe('the requested amount', () => {
       for (let requested = 0; requested < 300; requested += 50) {
         const asks = totalToRequest({ ...RESTING, received: 100, requestedTotal: requested, recentUse: use }) > 100;
         const gives =
-          rightsToGive({ outstanding: 90, unused: 90, precedesGiver: false }, 100, {
+          rightsToGive({ outstanding: 90, unused: 90, lack: 0, precedesGiver: false }, 100, {
             recentUse: use,
             refusedAmount: 0,
           }) > 0;
         if (asks && gives) throw new Error(`with a use of ${use} it asks and gives`);
       }
     }
-    expect(rightsToGive({ outstanding: 90, unused: 90, precedesGiver: false }, 100, RESTING)).toBe(50);
+    expect(rightsToGive({ outstanding: 90, unused: 90, lack: 0, precedesGiver: false }, 100, RESTING)).toBe(50);
   });
 
   it('settles from any start', () => {
@@ -129,6 +129,7 @@ describe('the given amount', () => {
   const asking = (outstanding: number, unused = 0, precedesGiver = false): Requester => ({
     outstanding,
     unused,
+    lack: 0,
     precedesGiver,
   });
 
@@ -172,6 +173,7 @@ describe('the given amount', () => {
   });
 
   it('is not returned for the same reason', () => {
+    const waiting = (lack, unused, precedesGiver) => ({ ...asking(lack, unused, precedesGiver), lack });
     let met = 0;
     const wrong: number[][] = [];
     for (let n = 0; n < 10_000; n++) {
@@ -179,11 +181,11 @@ describe('the given amount', () => {
       const [has, theirs, , theyNeed] = digits as [number, number, number, number];
       const needs = 9 * (digits[2] as number);
       if (theyNeed <= theirs) continue;
-      const gift = rightsToGive(asking(theyNeed - theirs, theirs), has, { recentUse: 0, refusedAmount: needs });
+      const gift = rightsToGive(waiting(theyNeed - theirs, theirs, true), has, { recentUse: 0, refusedAmount: needs });
       const [left, got] = [has - gift, theirs + gift];
       if (gift === 0 || needs <= left || theyNeed <= got) continue;
       met++;
-      if (rightsToGive(asking(needs - left, left), got, { recentUse: 0, refusedAmount: theyNeed }) > 0)
+      if (rightsToGive(waiting(needs - left, left, false), got, { recentUse: 0, refusedAmount: theyNeed }) > 0)
         wrong.push(digits);
     }
     expect(wrong).toEqual([]);
@@ -195,9 +197,8 @@ describe('the given amount', () => {
       recentUse: 0,
       refusedAmount: refused,
     });
-    expect(rightsToGive(asking(60, 40, true), 60, wants(100))).toBe(30);
-    expect(rightsToGive(asking(40, 60, false), 40, wants(100))).toBe(0);
-    expect(rightsToGive(asking(61, 40, true), 60, wants(101))).toBe(0);
+    expect(rightsToGive({ ...asking(60, 40, true), lack: 60 }, 60, wants(100))).toBe(60);
+    expect(rightsToGive({ ...asking(40, 60, false), lack: 40 }, 40, wants(100))).toBe(0);
   });
 });
 

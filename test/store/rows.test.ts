@@ -3,7 +3,6 @@ import { Redis } from 'ioredis';
 import { expect, it, vi } from 'vitest';
 import { Reader, Writer } from '../../src/base/bytes.js';
 import { MerganserError } from '../../src/base/error.js';
-import { ROWS, VARIED_ROWS } from '../../src/base/protocol-version.js';
 import { map } from '../../src/crdt/containers/map.js';
 import { Slots } from '../../src/crdt/memory/slots.js';
 import { MAX_CODES, nameOf } from '../../src/crdt/row/names.js';
@@ -12,20 +11,14 @@ import { SpooledNames } from '../../src/crdt/row/spooled-names.js';
 import { loadRow } from '../../src/crdt/row/stored-row.js';
 import { hasValueWithin } from '../../src/objects/documents/document-dots.js';
 import { Engine, engineOf } from '../../src/store/engine.js';
-import { requiredProtocol } from '../../src/store/writes/version-gate.js';
 import { JournalReader } from '../../src/sync/journal/journal-reader.js';
 import { JournalWriter } from '../../src/sync/journal/journal-writer.js';
 import { aClient, aFolder, aNode, atTheEnd, urlOf } from '../node/nodes.js';
-import { Lab, pair } from '../sync/lab.js';
+import { pair } from '../sync/lab.js';
 import { store } from './a-store.js';
 
 const CALL = { queue: 'sales', wait: 3, talk: 60, tags: ['vip'] };
 const rowsIn = (db) => db.replica.slots.foldedFields / 4;
-
-function eager(db = store()) {
-  db.replica.rows.policy.patience = 0;
-  return db;
-}
 
 function fill(db, count) {
   for (let i = 0; i < count; i++) db.collection('calls').set(`${i}`, CALL);
@@ -39,38 +32,31 @@ function copy(from, to, afterMessage = () => {}) {
   return to;
 }
 
-it('closes the version gate only for many documents', () => {
-  const db = fill(store(), 1000);
-  expect([rowsIn(db), requiredProtocol(db.replica) < ROWS]).toEqual([0, true]);
-  db.collection('calls').set('more', CALL);
-  expect([rowsIn(db), requiredProtocol(db.replica)]).toEqual([1, ROWS]);
+it('the first document is a row', () => {
+  expect(rowsIn(fill(store(), 1))).toBe(1);
 });
 
-it('writes no row beside a member of an older release', () => {
-  const lab = new Lab();
-  const [a, b] = [lab.start('a'), lab.start('b', { protocol: ROWS - 1 })];
-  lab.link(a, b);
-  lab.run(200);
-  fill(eager(a.store), 3);
-  lab.run(200);
-  expect([rowsIn(a.store), b.store.collection('calls').get('2')]).toEqual([0, CALL]);
-});
+/** A journal's message with the documents of `fill(db, 3)` as uniform rows. Its bytes must never change. */
+const UNIFORM_ROWS =
+  '02000100838080c0fee271010001010000036f6c64010001000d0d000915000763616c6c733a30031505717565756504776169740474616c6b0474616773010108808080c0fee27107770573616c6573027d03027d3c07750177037669700903000b0070726f746f636f6c203601010c818080c0fee271780915000763616c6c733a3102010104828080c0fee27107770573616c6573027d03027d3c07750177037669700915000763616c6c733a3202010100838080c0fee27107770573616c6573027d03027d3c0775017703766970';
 
-it('keeps rows uniform beside a member of protocol 6, and equal writes leave them so', () => {
-  const lab = new Lab();
-  const [a, b] = [lab.start('a'), lab.start('b', { protocol: ROWS })];
-  lab.link(a, b);
-  lab.run(200);
-  fill(fill(eager(a.store), 3), 3);
-  expect(rowsIn(a.store)).toBe(3);
-  a.store.collection('calls').update('2', { wait: 4 });
-  lab.run(200);
-  expect([rowsIn(a.store), rowsIn(b.store), requiredProtocol(a.store.replica)]).toEqual([2, 2, ROWS]);
-  expect(b.store.collection('calls').get('2')).toEqual({ ...CALL, wait: 4 });
+it('reads stored uniform rows, and merges changes of them', () => {
+  const { lab, a, b } = pair();
+  new JournalReader(a.store.replica).read(Buffer.from(UNIFORM_ROWS, 'hex'));
+  const [here, there] = [a.store.collection('calls'), b.store.collection('calls')];
+  lab.run(500);
+  expect([rowsIn(a.store), rowsIn(b.store), there.get('2')]).toEqual([3, 3, CALL]);
+  here.update('0', { wait: 4 });
+  there.update('0', { talk: 1 });
+  here.delete('1');
+  lab.run(500);
+  for (const calls of [here, there])
+    expect(['0', '1', '2'].map((id) => calls.get(id))).toEqual([{ ...CALL, wait: 4, talk: 1 }, undefined, CALL]);
+  expect(b.store.digest()).toBe(a.store.digest());
 });
 
 it('stops folding documents that always need cells', () => {
-  const db = eager();
+  const db = store();
   for (let i = 0; i < 200; i++) db.map(`calls:${db.collection('calls').add(CALL)}`).increment('legs');
   expect(rowsIn(fill(db, 1))).toBe(0);
   db.collection('agents').add({ name: 'Ann', a: 1, b: 2, c: 3 });
@@ -79,13 +65,13 @@ it('stops folding documents that always need cells', () => {
 
 it('unfolds only a row that is written hundreds of times in a second', () => {
   let now = 1_700_000_000_000;
-  const db = fill(eager(new Engine({ node: 'a', incarnation: 1, clock: () => now })), 2);
+  const db = fill(new Engine({ node: 'a', incarnation: 1, clock: () => now }), 2);
   for (let i = 1; i <= 1000; i++, now++) db.map(`calls:${i % 10 === 0 ? 0 : 1}`).set('wait', i);
   expect([rowsIn(db), db.map('calls:0').get('wait'), db.map('calls:1').get('wait')]).toEqual([1, 1000, 999]);
 });
 
 it('needs no memory for a write that changes nothing, and checks it before a row is unfolded', () => {
-  const db = fill(eager(), 1);
+  const db = fill(store(), 1);
   const [calls, call] = [db.collection('calls'), db.map('calls:0')];
   const refuse = () => {
     throw new MerganserError('OUT_OF_MEMORY', 'full');
@@ -114,7 +100,7 @@ it('needs no memory for a write that changes nothing, and checks it before a row
 
 it('keeps a row while two regions change, add and remove fields at once', () => {
   const { lab, a, b } = pair();
-  const [us, eu] = [a, b].map((node) => eager(node.store).collection('calls'));
+  const [us, eu] = [a, b].map((node) => node.store.collection('calls'));
   us.set('1', CALL);
   lab.run(100);
   us.update('1', { wait: 4, queue: 'us', agent: 'Ann' });
@@ -132,7 +118,7 @@ it('keeps a row while two regions change, add and remove fields at once', () => 
 });
 
 it.each([2000, 1])('journals only the changed fields of a wide row, in slices of %i cells', (sliceCells) => {
-  const [db, recovered] = [eager(), store('b')];
+  const [db, recovered] = [store(), store('b')];
   const wide = Object.fromEntries(
     Array.from({ length: 150 }, (_, i) => [`variable_sip_header_number_${i}`, `value ${i}`]),
   );
@@ -150,7 +136,7 @@ it.each([2000, 1])('journals only the changed fields of a wide row, in slices of
 });
 
 it('folds records with optional fields, bounds the table of names, and frees it', () => {
-  const db = eager();
+  const db = store();
   const { cells, ghosts, slots, vv } = db.replica;
   const record = (i) => Object.fromEntries([0, 1, 2, 3].map((n) => [`${n ? 'leg' : 'day'} ${(i >> 4) * 4 + n}`, i]));
   const COUNT = 4 * MAX_CODES + 200;
@@ -163,7 +149,7 @@ it('folds records with optional fields, bounds the table of names, and frees it'
   expect([slots.rowNames?.size, db.collection('calls').get('1')]).toEqual([8, CALL]);
 });
 
-it('folds documents again when they are loaded, unless that would close the version gate', async () => {
+it('folds documents again when they are loaded', async () => {
   const data = await aFolder();
   const restart = async (work) => {
     const node = await aNode({ data });
@@ -174,13 +160,14 @@ it('folds documents again when they are loaded, unless that would close the vers
     await node.close();
     return found;
   };
+  let [call, version] = [];
   await restart((db) => {
-    db.replica.rows.policy.patience = Infinity;
+    db.replica.rows.policy.minFields = Infinity;
     fill(db, 1100).collection('calls').update('7', { wait: 4 });
     db.map('calls:8').increment('wait');
+    [call, version] = [db.collection('calls').get('7'), db.version('calls:7')];
+    expect([rowsIn(db), call]).toEqual([0, { ...CALL, wait: 4 }]);
   });
-  const [rows, call, version] = await restart((db) => db.gate.use(VARIED_ROWS, 'the test'));
-  expect([rows, call]).toEqual([0, { ...CALL, wait: 4 }]);
   expect(await restart((db) => db.collection('calls').update('7', { talk: 1 }))).toEqual([1099, call, version]);
   expect(await restart(() => {})).toEqual([1099, { ...call, talk: 1 }, expect.any(String)]);
 });
@@ -188,7 +175,7 @@ it('folds documents again when they are loaded, unless that would close the vers
 it('reads rows in place for the SDK, HTTP and Redis, and removes them whole', async () => {
   const node = await aNode();
   await node.ready();
-  const db = eager(engineOf(node.store));
+  const db = engineOf(node.store);
   const unfolded = vi.spyOn(db.replica.rows.policy, 'noteUnfolded');
   const client = await aClient(urlOf(node));
   const redis = new Redis(Number(new URL(urlOf(node)).port), '127.0.0.1');
@@ -217,7 +204,7 @@ it('reads rows in place for the SDK, HTTP and Redis, and removes them whole', as
 
 it('keeps rows that two regions wrote at once, and expires them whole', () => {
   const { lab, a, b } = pair();
-  const unfolded = [a, b].map((node) => vi.spyOn(eager(node.store).replica.rows.policy, 'noteUnfolded'));
+  const unfolded = [a, b].map((node) => vi.spyOn(node.store.replica.rows.policy, 'noteUnfolded'));
   b.store.collection('calls').set('1', CALL, { ttl: 500 });
   lab.now++;
   a.store.collection('calls').set('1', { ...CALL, wait: 9 }, { ttl: 500 });
@@ -230,7 +217,7 @@ it('keeps rows that two regions wrote at once, and expires them whole', () => {
 });
 
 it('unfolds without a trace for watchers, versions and digests', () => {
-  const db = fill(eager(), 1);
+  const db = fill(store(), 1);
   const marks = () => [
     db.digest(),
     db.version('calls:0'),
@@ -247,11 +234,11 @@ it.each([
   ['a field after a removed row', false, (db) => db.map('calls:0').set('wait', 1)],
   ['a row after removed fields', true, (db) => db.collection('calls').set('0', CALL)],
 ])('recovers %s from one frame of a journal', (_, isUnfolded, write) => {
-  const first = fill(eager(), 1);
+  const first = fill(store(), 1);
   if (isUnfolded) first.replica.rows.unfold(first.replica.cells.findKey(map.tag, 'calls:0'));
   first.delete('calls:0');
   for (let i = 0; i < 40; i++) first.increment(`other ${i}`);
-  const db = eager(copy(first, store('b')));
+  const db = copy(first, store('b'));
   const { ghostFloor, ghosts, vv } = db.replica;
   db.replica.finishMerging();
   // The journal has recorded these removals, so it does not begin again when they are dropped.
@@ -266,7 +253,7 @@ it.each([
 });
 
 it('tells a restore which writes the values of a row come from', () => {
-  const db = fill(eager(), 1);
+  const db = fill(store(), 1);
   const backedUp = db.replica.vv.clone();
   db.collection('calls').update('0', { wait: 4, talk: 5, tags: undefined });
   expect(hasValueWithin(db.replica, 'calls:0', backedUp)).toBe(true);
@@ -284,7 +271,7 @@ it('keeps only the bytes of the many names in a spool', () => {
 });
 
 it('removes a field of a row at the limit of cells', () => {
-  const db = fill(eager(new Engine({ node: 'a', incarnation: 1, clock: Date.now, maxCells: 60 })), 1);
+  const db = fill(new Engine({ node: 'a', incarnation: 1, clock: Date.now, maxCells: 60 }), 1);
   expect(() => Array.from({ length: 60 }, (_, i) => db.increment(`key ${i}`))).toThrow('room for');
   db.map('calls:0').delete('wait');
   expect(db.map('calls:0').fields()).toEqual(['queue', 'tags', 'talk']);
@@ -293,27 +280,30 @@ it('removes a field of a row at the limit of cells', () => {
 it('counts the fields of rows towards the limit of cells', () => {
   const small = () => new Engine({ node: 'b', incarnation: 1, clock: Date.now, maxCells: 100 });
   const refusal = expect.objectContaining({ code: 'TOO_MANY_KEYS' });
-  expect(() => fill(eager(small()), 30)).toThrow(refusal);
-  expect(() => copy(fill(eager(), 30), small())).toThrow(refusal);
+  expect(() => fill(small(), 30)).toThrow(refusal);
+  expect(() => copy(fill(store(), 30), small())).toThrow(refusal);
 });
 
 it.each([
   [
     'uniform',
-    () => {},
     '031505717565756504776169740474616c6b0474616773010100808080c0fee27107770573616c6573027d03027d3c0775017703766970',
   ],
   [
     'varied',
-    (db) => db.collection('calls').update('0', { wait: 4, talk: undefined }),
     '01010000040101057175657565030477616974050474616773070474616c6b07770573616c6573027d04077501770376697002010680808080fdc5e3010201010202010342020000',
   ],
-])('a %s row has a stable encoding, and damaged ones are refused as malformed', (_, change, hex) => {
-  const db = fill(eager(), 1);
-  change(db);
-  const { actors, cells, slots, vv } = db.replica;
+])('a %s row has a stable encoding, and damaged ones are refused as malformed', (_, hex) => {
+  const { actors, self, slots, vv } = store().replica;
+  vv.set(self, 8);
   const w = new Writer();
-  map.write(slots, cells.head(cells.findKey(map.tag, 'calls:0')), w, vv, undefined);
+  map.write(
+    slots,
+    map.read(slots, new Reader(Buffer.from(hex, 'hex')), { top: vv, actor: () => self }),
+    w,
+    vv,
+    undefined,
+  );
   expect(Buffer.from(w.finish()).toString('hex')).toBe(hex);
   const codes = new Set();
   for (let at = 0; at < w.length; at++)
@@ -327,7 +317,7 @@ it.each([
 });
 
 it('tells which fields of a row are newer than a dot, also within a run', () => {
-  const db = eager();
+  const db = store();
   const calls = db.collection('calls');
   calls.set('first', CALL);
   const before = db.dot;

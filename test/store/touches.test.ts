@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
 import { Engine } from '../../src/store/engine.js';
-import { requiredProtocol } from '../../src/store/writes/version-gate.js';
 import { pair } from '../sync/lab.js';
 import { FIXED_ONE } from '../../src/base/fixed-point.js';
 
@@ -28,22 +27,6 @@ it('the increments of an expired period do not count in the next one', () => {
   a.expire('k', 1000);
   a.register('k').increment();
   expect(a.register('k').get()).toBe(4);
-});
-
-it('new rules are not used while a member is old', () => {
-  const { lab, a, b } = pair();
-  lab.link(lab.start('old', { protocol: 1 }), b);
-  lab.run(200);
-  const { store } = a;
-  store.register('k').set(1);
-  store.map('m').set('f', 1);
-  expect([
-    store.expire('k', 1000),
-    store.numbers.initialize('n', 0),
-    store.numbers.add('n', undefined, 0n, 1n),
-  ]).toEqual([true, false, false]);
-  expect(() => store.map('m').expire('f', 1000)).toThrow(/upgrade or evict old/);
-  expect([requiredProtocol(store.replica), store.replica.slots.mayHaveTouches]).toEqual([1, false]);
 });
 
 it('a value that a disconnected region has renewed outlives its old time', () => {

@@ -1,7 +1,7 @@
 /** Repeats faults of expiring keys that users of similar databases have reported. */
 import { describe, expect, it } from 'vitest';
 import { Engine } from '../../src/store/engine.js';
-import { EPOCH_MS, type Lab, type LabNode, pair } from './lab.js';
+import { cellsOf, EPOCH_MS, type Lab, type LabNode, pair } from './lab.js';
 
 const MINUTE = 60_000;
 const YEAR = 365 * 24 * 60 * MINUTE;
@@ -79,9 +79,7 @@ describe('a key that has expired but is still in memory', () => {
     lab.link(a, c);
     lab.link(b, c);
     lab.run(MINUTE);
-    let cells = 0;
-    for (const { store } of [a, b, c]) store.replica.cells.forEach(() => cells++);
-    expect(cells).toBe(0);
+    expect([a, b, c].map(cellsOf)).toEqual([0, 0, 0]);
   });
 });
 

@@ -1,16 +1,9 @@
 import { describe, expect, it, vi } from 'vitest';
 import { replicate } from '../../property-tests/store/exchange.js';
 import { Engine } from '../../src/store/engine.js';
-import { EPOCH_MS, Lab, type LabNode, pair } from './lab.js';
+import { cellsOf, EPOCH_MS, Lab, type LabNode, pair } from './lab.js';
 
 const MINUTE = 60_000;
-
-/** The number of cells that a node holds, removed ones included. */
-function cellsOf({ store: { replica } }: LabNode): number {
-  let cells = 0;
-  replica.cells.forEach(() => cells++);
-  return cells;
-}
 
 function expectEqual(a: LabNode, b: LabNode): void {
   expect(a.store.vv()).toEqual(b.store.vv());

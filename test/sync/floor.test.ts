@@ -42,7 +42,8 @@ describe('a dropped removal', () => {
     const counts = nodes.map(brought);
     nodes.forEach((node, i) => nodes.slice(0, i).forEach((other) => lab.link(node, other)));
     lab.run(3000);
-    expect(counts.map((count) => count())).toEqual([15, 15, 15, 15]);
+    // Each of the three others brings five counters and the mark of the version gate.
+    expect(counts.map((count) => count())).toEqual([18, 18, 18, 18]);
     expect(nodes.map((node) => floorOf(node, nodes[0] as LabNode))).toEqual([2, 2, 2, 2]);
     expect(new Set(nodes.map(({ store }) => store.digest())).size).toBe(1);
   });

@@ -1,4 +1,6 @@
 /** Nodes in one process under a clock that only the test moves: the real stores and replicators, and wires between them. */
+import { OLDEST_PROTOCOL } from '../../src/base/protocol-version.js';
+import { MARKS } from '../../src/store/writes/version-gate.js';
 import { Engine } from '../../src/store/engine.js';
 import { HEARTBEAT } from '../../src/sync/wire/message.js';
 import type { Output } from '../../src/sync/events.js';
@@ -228,4 +230,10 @@ export function pair(): { lab: Lab; a: LabNode; b: LabNode } {
   lab.link(a, b);
   lab.run(100);
   return { lab, a, b };
+}
+
+/** The cells of a node, removed ones included, apart from the mark of the oldest protocol, which stays. */
+export function cellsOf({ store }: LabNode): number {
+  const { cells } = store.replica;
+  return cells.count - cells.cellsOfKey(MARKS[OLDEST_PROTOCOL]).length;
 }

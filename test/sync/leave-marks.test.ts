@@ -4,9 +4,9 @@ import { Lab, type LabNode } from './lab.js';
 const join = ({ store }: LabNode, meta = {}) => store.presence('calls').join('call', meta, { lease: 'switch' });
 const leave = ({ store }: LabNode) => store.presence('calls').leave('call');
 
-function twoRegions(protocol?: number) {
+function twoRegions() {
   const lab = new Lab();
-  const [us, eu] = [lab.start('us', protocol === undefined ? {} : { protocol }), lab.start('eu')];
+  const [us, eu] = [lab.start('us'), lab.start('eu')];
   lab.link(us, eu);
   lab.run(200);
   us.store.lease('switch', '1h');
@@ -76,11 +76,4 @@ it('the last member keeps a mark for an hour, because a node that has left may b
   expect(eu.store.replica.cells.cellsOfKey('calls')).toHaveLength(1);
   lab.run(700_000, 2000);
   expect(eu.store.replica.cells.cellsOfKey('calls')).toHaveLength(0);
-});
-
-it('no mark is written while a member runs an older release', () => {
-  const { eu } = twoRegions(4);
-  const { dot } = eu.store;
-  leave(eu);
-  expect(eu.store.dot).toBe(dot);
 });

@@ -40,7 +40,8 @@ describe('a mesh', () => {
     }
     lab.run(3000);
     const writes = (nodes[0] as LabNode).store.size;
-    expect([writes > 100, cells()]).toEqual([true, writes * 7]);
+    // The three nodes that write first also leave a mark of the version gate.
+    expect([writes > 100, cells()]).toEqual([true, (writes + 3) * 7]);
     expect(new Set(nodes.map(({ store }) => store.digest())).size).toBe(1);
   });
 
@@ -81,7 +82,8 @@ describe('a mesh', () => {
       apply(frames);
     };
     lab.run(3000);
-    expect([late.store.size, brought, cells() - before]).toEqual([5000, 5000, 0]);
+    // One cell is the mark of the version gate.
+    expect([late.store.size, brought, cells() - before]).toEqual([5000, 5001, 0]);
   });
 
   it('receives no change again from a node that missed acknowledgements during a stall', () => {
@@ -95,7 +97,8 @@ describe('a mesh', () => {
     lab.stall(b, 950);
     lab.hold(c, b, false);
     lab.run(2000);
-    expect([cells(), b.replicator.isQuiet, c.store.counter('calls').value()]).toEqual([2, true, 1]);
+    // Each of two nodes gets the counter, and the mark that the first write leaves.
+    expect([cells(), b.replicator.isQuiet, c.store.counter('calls').value()]).toEqual([4, true, 1]);
   });
 
   it('does not forward changes over a stalled connection, because the peer may receive them elsewhere', () => {
@@ -114,7 +117,8 @@ describe('a mesh', () => {
     }
     hold(false);
     lab.run(4000);
-    expect([cells(), away.store.size, b.store.size]).toEqual([1800, 900, 900]);
+    // The first write of each node also leaves a mark.
+    expect([cells(), away.store.size, b.store.size]).toEqual([6 * 301, 900, 900]);
   });
 
   it('acknowledges a peer’s own writes at once, and those of third nodes at intervals', () => {

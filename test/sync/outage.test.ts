@@ -3,7 +3,7 @@ import { replicate } from '../../property-tests/store/exchange.js';
 import type { Engine } from '../../src/store/engine.js';
 import type { StagingArea } from '../../src/store/replica/frames/staging-area.js';
 import { COMMIT } from '../../src/sync/wire/message.js';
-import { Lab, type LabNode } from './lab.js';
+import { cellsOf, Lab, type LabNode } from './lab.js';
 
 type Options = Parameters<Lab['start']>[1];
 
@@ -41,8 +41,6 @@ function serve(lab: Lab, ...nodes: LabNode[]): void {
   for (const { replicator } of nodes) replicator.membership.announceServing(lab.now);
   lab.wait(4000);
 }
-
-const cellsOf = ({ store }: LabNode): number => store.replica.cells.count;
 
 function expectEqual(first: LabNode, ...others: LabNode[]): void {
   for (const { store } of others)
@@ -121,9 +119,9 @@ describe('while a member is away', () => {
     expect(a.store.map('session').value()).toEqual({ user: 'bob' });
   });
 
-  it.each([1, 2])('a key that a third node of version %i has passed on to it waits for it', (protocol) => {
+  it('a key that a third node has passed on to it waits for it', () => {
     const { lab, a, b } = mesh(2);
-    const c = lab.start('c', { protocol });
+    const c = lab.start('c');
     for (const node of [a, b]) lab.link(c, node);
     lab.wait(1500);
     lab.cut(a, b);
@@ -225,19 +223,6 @@ describe('while a member is away', () => {
     lab.wait(2000);
     // The declaration stays.
     expect(cellsOf(a)).toBe(1);
-  });
-
-  it('that runs an older release, removed sums wait for it', () => {
-    const lab = new Lab();
-    const [a, old] = [lab.start('a', { maxGhosts: 0 }), lab.start('old', { protocol: 1 })];
-    lab.link(old, a);
-    lab.wait(1500);
-    lab.kill(old);
-    lab.wait(200);
-    a.store.increment('hits', 1, BRIEF);
-    a.store.map('session').set('user', 'ann', BRIEF);
-    lab.wait(6000);
-    expect([cellsOf(a), a.store.replica.ghosts.count]).toEqual([1, 1]);
   });
 });
 

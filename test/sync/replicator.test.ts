@@ -21,6 +21,8 @@ describe('two nodes', () => {
 
   it('send a counter once for any number of increments', () => {
     const { lab, a, b } = pair();
+    a.store.increment('first');
+    lab.run(100);
     lab.sent.length = 0;
     for (let i = 0; i < 10_000; i++) a.store.increment('calls');
     lab.run(10);

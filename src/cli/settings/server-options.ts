@@ -52,7 +52,7 @@ import { SCRIPT_TIME } from '../../node/frontends/redis/scripts/time-limit.js';
 import { DEFAULT_SPILL, SPILL_KINDS } from '../../node/memory/spill-store.js';
 import { EVICTION_POLICIES } from '../../node/memory/eviction-policy.js';
 import { ID_REUSES } from '../../base/write-id.js';
-import { COMPATIBLE_RELEASES } from '../../base/releases.js';
+import { PREVIOUS_RELEASE } from '../../base/releases.js';
 
 /** The options of the node, plus those of the process that runs it. */
 export interface ServerOptions extends NodeOptions {
@@ -247,10 +247,10 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
   {
     name: 'compatible-with',
     value: '<release>',
-    help: 'use nothing newer than this release, such as 0.7, so that an upgrade can be undone',
+    help: 'use nothing newer than release 0.9, the only value, so that an upgrade can be undone',
     details: 'See [operations.md](../operate/operations.md#upgrade)',
     withoutValue: 'this release',
-    read: ([release]) => ({ compatibleWith: oneOf(release, COMPATIBLE_RELEASES) }),
+    read: ([release]) => ({ compatibleWith: oneOf(release, [PREVIOUS_RELEASE] as const) }),
   },
   {
     name: 'spill',

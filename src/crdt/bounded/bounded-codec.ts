@@ -11,13 +11,13 @@
  * deleted counter has no such object. In a message:
  *
  *   byte         flags: HAS_STATE, HAS_BOUNDS, HAS_MIN, HAS_MAX, IS_WIDENED, IS_BRIEF
- *   bounds       with HAS_BOUNDS: initial, [min,] [max]; with IS_WIDENED (protocol 4), again the present [min,] [max]
+ *   bounds       with HAS_BOUNDS: initial, [min,] [max]; with IS_WIDENED, again the present [min,] [max]
  *   generation   with HAS_STATE
  *   count        of the actors whose last change the receiver may lack, and for each of them:
  *     actor      its number, with a flag for whether a row follows
  *     dot        of its last change, as the distance below `top`, the sender's version vector
  *     row        see escrow-codec.ts. Absent if the actor's last change belongs to an earlier generation
- *   count        with IS_BRIEF (protocol 5): of the rows that omit their gifts and takeovers, and then their actors
+ *   count        with IS_BRIEF: of the rows that omit their gifts and takeovers, and then their actors
  */
 import type { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';

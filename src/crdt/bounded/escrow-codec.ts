@@ -5,11 +5,11 @@
  *   byte     flags
  *   net      the sum of the actor's changes
  *   parts    only with HAS_PARTS: a new counter's rights are divided into 30 parts. This bit mask has the parts that
- *            the actor has taken. The flags are all in use, so the next bit is IS_DURABLE_ONLY (protocol 8)
+ *            the actor has taken. The flags are all in use, so the next bit is IS_DURABLE_ONLY
  *   for each side (`down` for decrements, then `up` for increments), an *account*, if its flag HAS_ACCOUNT is set:
  *     published limit   the net change in this direction that the actor has promised not to exceed
  *     requested         the total of rights that the actor wants to have received from others
- *     awaited           only with HAS_AWAITED (protocol 7): the part of that total for which an operation waits
+ *     awaited           only with HAS_AWAITED: the part of that total for which an operation waits
  *     lost              rights that its crashed processes may have spent
  *     given             rights given to other actors: a count, followed by pairs of actor and rights
  *     taken over        only with HAS_TAKEOVERS: rights inherited from ended actors of its node, encoded like `given`

@@ -10,10 +10,10 @@
  *     with HAS_BASE: the dot of its BASE slot, and the *base value*: the score or the removed part of the sum
  *     with HAS_SCORE: the time at which the score was set
  *
- * A bounded score needs protocol 3. It has the flag DOUBLE_BASE, and begins with an infinite double, which older
- * releases refuse. A byte with the true value of that flag follows, and then the score.
+ * A bounded score has the flag DOUBLE_BASE, and begins with an infinite double.
+ * A byte with the true value of that flag follows, and then the score.
  *
- * An infinite score is written as the integer ±MAX_SCORE, as in protocol 1. So that finite score is written as a double.
+ * An infinite score is written as the integer ±MAX_SCORE. So that finite score is written as a double.
  */
 import type { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
@@ -44,7 +44,7 @@ export function write(slots: Slots, head: number, w: Writer, top: VersionVector)
   writeActors(slots, head, NO_SLOT, w, top);
 }
 
-/** Since protocol 5: BRIEF, and the active actors. A missing one then does not count as removed. */
+/** Writes BRIEF, and the active actors. A missing one then does not count as removed. */
 export function writeBrief(slots: Slots, head: number, w: Writer, top: VersionVector, since: VersionVector): boolean {
   const end = endOfChanges(slots, head, since);
   if (end === NO_SLOT) return false;

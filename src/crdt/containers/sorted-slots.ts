@@ -19,7 +19,7 @@
  * the order of their times, and a bounded one only if it is still higher or lower. Its time is stored negated, and is
  * odd for `lowest`, so that other scores need no room for this.
  *
- * Protocol 1 has one form for ±MAX_SCORE and ±Infinity. Such a *limit score* is stored and ordered as infinite, which is
+ * The format has one form for ±MAX_SCORE and ±Infinity. Such a *limit score* is stored and ordered as infinite, which is
  * how Redis clients read it. Other clients read it, and add to it, as ±MAX_SCORE.
  */
 import { actorsInOrder } from '../merge/chain.js';
@@ -28,7 +28,7 @@ import { hasUnresetSum } from '../merge/resettable-sums.js';
 import { actorOfKind, baseKindOf, isBaseKind, NO_SLOT, type Slots } from '../memory/slots.js';
 import { ofTail, dissolveTail } from '../merge/tails.js';
 
-/** Limit of an actor's sum, and of scores in protocol 1. Whole numbers are exact up to here. */
+/** Limit of an actor's sum. Whole numbers are exact up to here. */
 export const MAX_SCORE: number = Number.MAX_SAFE_INTEGER;
 /** Stored as the time of a BASE slot that holds a removed sum rather than a score. */
 export const NO_SCORE = -1;
@@ -42,7 +42,7 @@ export function boundedTime(time: number, bound: Bound | undefined): number {
 }
 
 /**
- * The sum with which an actor marks its score as truly infinite. Protocol 1 keeps a sum at the dot of the score without
+ * The sum with which an actor marks its score as truly infinite. The format keeps a sum at the dot of the score without
  * counting it, and this one is too small to change later additions.
  */
 export const INFINITE_MARK: number = Number.MIN_VALUE;

@@ -4,7 +4,7 @@
  *   length of the rest · actor · dot · lift · arrival · time · encoded value
  *
  * A search reads only the first three numbers. No entry refers to another, so ranges of them are copied as bytes.
- * Since protocol 4, transfers between nodes carry this layout (log-codec.ts).
+ * Transfers between nodes carry this layout (log-codec.ts).
  * Cost: 13 to 20 bytes beside the value.
  */
 import { ANY_STRING, Reader, Writer } from '../../base/bytes.js';

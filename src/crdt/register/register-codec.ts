@@ -6,7 +6,7 @@
  *
  * Brackets mark optional parts. Each begins with a code:
  *
- *   EXTENDED  see register-extension.ts. Protocol 1 refuses this code as an invalid time
+ *   EXTENDED  see register-extension.ts
  *   CACHED    the value belongs to a cache, so replicas may evict it. An evicted write keeps only its time
  *   EXPIRES   `ttl` counts whole milliseconds from the time of the write
  *   ADDED     the actor has written a number, and has since incremented it by `sum` in total

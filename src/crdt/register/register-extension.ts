@@ -1,5 +1,5 @@
 /**
- * The parts of a register's write that need protocol 2 or later (register-codec.ts):
+ * The optional parts of a register's write (register-codec.ts):
  *
  *   flags, [count, (actor, dot, sum) …] [decimal sum as a text] [stamp, value dot, count, replaced stamp …]
  *   [origin, since, write dot] [log] [first dot, last dot, write dot, taken dot, [taken sum, taken decimal sum]]
@@ -67,9 +67,8 @@ export interface Extension {
   readonly decimal?: bigint | undefined;
   readonly touch?: Touch | undefined;
   readonly carried?: Carried | undefined;
-  /** The encoded log of a string whose bits were edited (bit-edits.ts). Needs protocol 3. */
+  /** The encoded log of a string whose bits were edited (bit-edits.ts). */
   readonly edits?: Uint8Array | undefined;
-  /** Needs protocol 4. */
   readonly run?: Run | undefined;
 }
 
@@ -79,7 +78,7 @@ export const RUN = 16;
 export const CARRIED = 32;
 export const OUTLIVES_VALUE = 64;
 
-/** Undefined if no part is present, so that the write keeps the form of protocol 1. */
+/** Undefined if no part is present, so that the write keeps its plain form. */
 export function unlessEmpty(extension: Extension): Extension | undefined {
   return flagsOf(extension) === 0 ? undefined : extension;
 }

@@ -16,8 +16,8 @@
  * An *initial* write creates a number only because there is none, as SET NX does. Concurrent initial writes mean the
  * same number, so the increments of all of them count.
  *
- * A deletion takes what it has seen of a *run* of increments (register-runs.ts). Increments without a run, as before
- * protocol 4 and in caches, survive a concurrent deletion together with their copy of the write and their earlier sum.
+ * A deletion takes what it has seen of a *run* of increments (register-runs.ts). Increments without a run, as in
+ * caches and in some stored data, survive a concurrent deletion together with their copy of the write and their earlier sum.
  *
  * A state is a linked list of slots in `slots`, which begins at `head`. Each slot refers to one encoded write: a
  * *header* (`time`, `added`, `isCopy`, …) and the written value. The *shown* slot has the write that wins. A change
@@ -85,7 +85,7 @@ export function addDecimal(
  * COUNTER_OVERFLOW; then nothing has changed.
  * @param until if the register has no value: when the new one expires
  * @param isCached if the register has no value: whether replicas may evict the new one
- * @param mayRun whether the version gate allows a run
+ * @param mayRun false in a cache, whose sums have no runs
  * @param mayCarry the same for a carried expiry
  */
 export function increment(

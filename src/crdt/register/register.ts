@@ -89,7 +89,7 @@ export function assignEncoded(
 }
 
 /**
- * The form of `touch` for protocol 1: writes the current value again, which must exist. The new write keeps the
+ * Unlike `touch`, writes the current value again, which must exist. The new write keeps the
  * original time, so that a concurrent write of another value wins.
  *
  * An incremented value is the exception: its total becomes a new write at the hybrid timestamp `now`. Concurrent

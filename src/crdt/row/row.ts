@@ -5,7 +5,7 @@
  *
  *   fields.ts         the rules for one field
  *   stored-row.ts     the form in memory; row-body.ts has the part that it shares with messages
- *   row-codec.ts      the form in messages; uniform-codec.ts has that of protocol 6
+ *   row-codec.ts      the form in messages; uniform-codec.ts has that of uniform rows
  *   row-reader.ts     reads in place
  *
  * Example: `us` writes three fields with the dots 8, 9 and 10, and `eu` changes the last one with its dot 4. The row has

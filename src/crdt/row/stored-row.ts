@@ -28,7 +28,7 @@ export function rowChanges(): number {
   return changes;
 }
 
-/** Whether older releases can represent the row (uniform-codec.ts). */
+/** Whether the row has the uniform form (uniform-codec.ts). */
 export function isUniform(slots: Slots, head: number): boolean {
   return (slots.dot(head) & 1) === 1;
 }

@@ -12,10 +12,10 @@ export const CLIENT_PREFIX = '\u0000';
 const MOBILE = `${CLIENT_PREFIX}@`;
 /** A client that ends with its connection. */
 const LOCAL = `${CLIENT_PREFIX}#`;
-/** A session whose id is the grant of a lease, and its revocation (leased-sessions.ts). Since protocol 4. */
+/** A session whose id is the grant of a lease, and its revocation (leased-sessions.ts). */
 const LEASED = `${CLIENT_PREFIX}+`;
 const REVOKED = `${CLIENT_PREFIX}-`;
-/** Begins the grant in a leave mark, which no lease has. The marks of one second share a grant. Since protocol 5. */
+/** Begins the grant in a leave mark, which no lease has. The marks of one second share a grant. */
 const MARK_GRANT = '*';
 const TIME_DIGITS = 10;
 const ID_START = MOBILE.length + TIME_DIGITS;

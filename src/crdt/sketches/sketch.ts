@@ -17,8 +17,8 @@
  * A state is passed as `slots` and `head`: a linked list with each actor's last dot and mark. The parts are in a
  * `Sketch` object, which `addObject` attaches to the list and `cellObject` returns.
  *
- * Encoding: the marks, the number of parts that have changed, and for each of them its actor and its changes. Since
- * protocol 5, BRIEF can precede marks that omit past writers with parts.
+ * Encoding: the marks, the number of parts that have changed, and for each of them its actor and its changes.
+ * BRIEF can precede marks that omit past writers with parts.
  * Source: an observed-remove set (Shapiro et al., SSS 2011) whose elements are the parts.
  */
 import type { Reader, Writer } from '../../base/bytes.js';

@@ -7,7 +7,7 @@
  *   dot   the difference to the previous dot
  *   n     the sum
  *
- * Since protocol 4, transfers between nodes carry this layout (window-codec.ts).
+ * Transfers between nodes carry this layout (window-codec.ts).
  *
  * Source: the delta-of-delta timestamps of Gorilla (Pelkonen et al., VLDB 2015), on whole bytes.
  * Cost: two to five bytes for a small sum, depending on the number of writes between two buckets.

@@ -220,7 +220,7 @@ export function expiredBefore(slots: Slots, head: number): number {
 }
 
 /**
- * Whether a drop record ends just after the start of a bucket. Those of releases before 0.7 end at the limit of the
+ * Whether a drop record ends just after the start of a bucket. Others end at the limit of the
  * retention, and do not tell which periods had amounts. A whole second also fits former and unknown widths.
  */
 function followsBucket(below: number, width: number): boolean {
@@ -312,7 +312,7 @@ function merge(
     // `mergeLatest`, which merges the actors' last dots.
     const lead = contribution.sums.size === 0 ? 1 : lastDot(otherSlots, otherHead, actor) - lastDot(slots, head, actor);
     if (lead >= 0) contribution.keep = keep;
-    // A sender omits the settings that the receiver has, and releases before 0.6 forward none.
+    // A sender omits the settings that the receiver has, and stored data can lack them.
     if (lead > 0 || (lead === 0 && settings !== NO_SETTINGS)) contribution.settings = settings;
     for (const drop of drops) applyDrop(contribution, drop);
     mergeSums(slots, contribution, sums, localContext.get(actor));

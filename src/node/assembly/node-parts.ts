@@ -73,7 +73,7 @@ import { Waits } from '../cluster/waits.js';
 import { Primaries } from '../primary/primaries.js';
 import { PastShares } from '../cluster/past-shares.js';
 import { GracePeriods } from '../cluster/grace-periods.js';
-import { PROTOCOL_OF } from '../../base/releases.js';
+import { OLDEST_PROTOCOL } from '../../base/protocol-version.js';
 
 /** The name and the resources that `createNode` has chosen and opened for the node. */
 export interface NodeResources {
@@ -294,7 +294,7 @@ export class NodeParts {
       cluster: qualifiedCluster(this.#options),
       region,
       addresses: advertisedAddresses(this.#options, listening, credentials.certificates?.isRequired),
-      ...(compatibleWith && { protocol: PROTOCOL_OF[compatibleWith] }),
+      ...(compatibleWith && { protocol: OLDEST_PROTOCOL }),
       joining: true,
       temporary: isTemporary,
       ...(host === undefined && { home: homeOf(region, addressOf(this.#options.listen), folder?.path) }),
@@ -391,7 +391,8 @@ export class NodeParts {
       // After a restart, the node may wait briefly in order to continue writing as the actor of its previous run.
       awaitsActorReuse: () => actorReuse.shouldWait(this.driver.now()),
       preparation: () =>
-        (this.isAlone ? undefined : this.replicator.receiver.freedValues.blocker) ?? this.#documentCheck(),
+        (this.isAlone ? undefined : this.replicator.receiver.missingValues?.blocker) ?? this.#documentCheck(),
+      outdatedMembers: () => this.admin.outdatedMembers(),
       buildsIndexes: () => this.engine.hasIndexWork,
       transfer: () => describeTransfer(this.#supplies(), this.engine.replica.unmergedCells),
       log: (reason) => log.info({ node }, reason),

@@ -8,7 +8,7 @@ import { parseDuration } from '../../base/units.js';
 import { EVICTION_POLICIES } from '../memory/eviction-policy.js';
 import { STANDBY_POLICIES } from '../../base/standby-policies.js';
 import { ID_REUSES } from '../../base/write-id.js';
-import { COMPATIBLE_RELEASES } from '../../base/releases.js';
+import { PREVIOUS_RELEASE } from '../../base/releases.js';
 
 /** The expected type of an option's value, with its validator. */
 export interface Kind {
@@ -72,7 +72,7 @@ export const LOG: Kind = {
 export const FSYNC: Kind = oneOf(FSYNC_POLICIES);
 export const STANDBY: Kind = oneOf(STANDBY_POLICIES);
 export const ID_REUSE: Kind = oneOf(ID_REUSES);
-export const RELEASE_NAME: Kind = oneOf(COMPATIBLE_RELEASES);
+export const RELEASE_NAME: Kind = oneOf([PREVIOUS_RELEASE]);
 export const EVICTION: Kind = oneOf(EVICTION_POLICIES);
 export const SPILL: Kind = oneOf(SPILL_KINDS);
 export const TTLS: Kind = {

@@ -13,6 +13,7 @@ import type { Engine } from '../../store/engine.js';
 import { isDownFor, type Member } from '../../sync/membership/member.js';
 import type { Membership } from '../../sync/membership/membership.js';
 import { type NodeState, withMark } from '../../sync/membership/member-table.js';
+import { OLDEST_PROTOCOL } from '../../base/protocol-version.js';
 import type { Driver } from './driver.js';
 
 export interface MemberStatus {
@@ -91,6 +92,13 @@ export class ClusterAdmin {
       };
     });
     return all.sort((a, b) => compareUtf16(a.region, b.region) || compareUtf16(a.node, b.node));
+  }
+
+  /** The running members that are too old to link with this node. Those that only its disk names may be upgraded by now. */
+  outdatedMembers(): string[] {
+    const { members, table } = this.#membership;
+    const isOutdated = (node: string): boolean => (table.get(node)?.protocol ?? OLDEST_PROTOCOL) < OLDEST_PROTOCOL;
+    return [...members.others()].filter(({ node, down }) => !down && isOutdated(node)).map(({ node }) => node);
   }
 
   /** The other members, including those that this node knows only from its disk. */

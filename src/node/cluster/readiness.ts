@@ -30,6 +30,8 @@
  *   7. free memory, if the received data has filled this node and no other one. As a serving member, it would make all
  *      regions refuse writes
  *
+ * Whatever its wait, a node is not ready while a running member is too old to link with it.
+ *
  * Examples: `eu` starts with the seed `us`, which serves clients. It waits for all data of `us`, builds its indexes,
  * and is ready. If `us` cannot be reached, `eu` gives up after three attempts, waits briefly for members that may dial
  * it, and is ready as the first node of its cluster.
@@ -52,6 +54,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import { type ErrorCode, MerganserError } from '../../base/error.js';
+import { describeOutdated } from '../../base/releases.js';
 import type { MemberStatus } from './cluster.js';
 import { describeLostSender, LateTransfers, type PeerProgress } from './late-transfers.js';
 import { MAX_ATTEMPTS, phaseOf } from './seed-phase.js';
@@ -109,6 +112,8 @@ export interface ReadinessOptions extends PeerProgress {
   readonly awaitsActorReuse: () => boolean;
   /** Describes other work that must precede the first client. The first call may begin it. */
   readonly preparation?: () => string | undefined;
+  /** The running members that are too old to link with this node. Its first write would cut them off from the others. */
+  readonly outdatedMembers?: () => readonly string[];
   /** Whether the indexes of collections are not complete: queries would fail or wait. */
   readonly buildsIndexes: () => boolean;
   /** Describes this node's lack of memory. Undefined if it has memory for writes, or if another member is full too. */
@@ -209,7 +214,7 @@ export class Readiness {
       this.#isSearching = isSearching;
       this.#options.announceSearch(isSearching);
     }
-    const blocker = searchBlocker ?? this.#blockerAfterSearch();
+    const blocker = this.#outdatedBlocker() ?? searchBlocker ?? this.#blockerAfterSearch();
     if (blocker === undefined) this.#becomeReady();
     else if (typeof blocker === 'string') this.reason = blocker;
     else {
@@ -297,6 +302,11 @@ export class Readiness {
     const serving = this.#servingMembers();
     for (const { node, state } of peers()) if (state === 'syncing' && serving.includes(node)) hasCaughtUpWith(node);
     return this.#liveServingMembers().some((node) => hasCaughtUpWith(node));
+  }
+
+  #outdatedBlocker(): string | undefined {
+    const outdated = this.#options.outdatedMembers?.() ?? [];
+    return outdated.length > 0 ? `waiting for an upgrade: ${describeOutdated(outdated)}` : undefined;
   }
 
   /** Why the node may still receive data from a seed or member; undefined if its search has finished. */

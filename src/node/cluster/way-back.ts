@@ -1,6 +1,7 @@
 /** The oldest release that can still return to a cluster. The marks of the version gate determine it. */
 import { MerganserError } from '../../base/error.js';
-import { type CompatibleRelease, oldestReleaseFor, PROTOCOL_OF } from '../../base/releases.js';
+import { OLDEST_PROTOCOL } from '../../base/protocol-version.js';
+import { oldestReleaseFor } from '../../base/releases.js';
 import type { Replica } from '../../store/replica/replica.js';
 import { requiredProtocol } from '../../store/writes/version-gate.js';
 import type { NodeLog } from '../runtime/log.js';
@@ -8,8 +9,8 @@ import type { NodeLog } from '../runtime/log.js';
 const CHECK_MS = 200;
 
 /** Errors: BAD_CONFIG if the data is too new for the option `compatibleWith`. */
-export function checkCompatible(replica: Replica, release: CompatibleRelease | undefined): void {
-  if (release === undefined || requiredProtocol(replica) <= PROTOCOL_OF[release]) return;
+export function checkCompatible(replica: Replica, release: string | undefined): void {
+  if (release === undefined || requiredProtocol(replica) <= OLDEST_PROTOCOL) return;
   const cause = `the data already needs release ${oldestReleaseFor(requiredProtocol(replica))}`;
   const remedy = 'remove that setting, or restore an earlier backup into a new cluster';
   throw new MerganserError('BAD_CONFIG', `--compatible-with ${release} comes too late, because ${cause}: ${remedy}`);
@@ -19,7 +20,7 @@ export function checkCompatible(replica: Replica, release: CompatibleRelease | u
 export class WayBackLog {
   readonly #replica: Replica;
   readonly #log: NodeLog;
-  #oldest: CompatibleRelease | undefined;
+  #oldest: string | undefined;
   #checkedAt = Number.NEGATIVE_INFINITY;
 
   constructor(replica: Replica, log: NodeLog) {

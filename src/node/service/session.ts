@@ -362,7 +362,7 @@ export class ClientSession {
     const isRestored = isGauge && this.#shares.has(target.type, target.key);
     write();
     if (isRestored || from[0] === store.replica.node) return;
-    // Older releases keep no ledgers.
+    // Not every gauge has a ledger.
     const needsNote = isGauge && !Gauge.isRecordedElsewhere(target.handle(store) as Gauge, this.id);
     const note = needsNote ? store.noteMovedShare(target.key, from, operation.n) : undefined;
     if (note !== undefined) removal.removeLater(target.key, note);

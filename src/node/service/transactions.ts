@@ -50,7 +50,7 @@ export function performTransaction(
   return isReady ? transaction.commit() : transaction.commitInSteps(reader);
 }
 
-/** Like `performWrite`, but the result is SKIPPED for a duplicate. Further errors: BAD_ARGUMENT, UNSUPPORTED_VERSION. */
+/** Like `performWrite`, but the result is SKIPPED for a duplicate. Further errors: BAD_ARGUMENT. */
 export function performOnce(store: Engine, target: Target, operation: Operation, name: WriteName): unknown {
   const { code } = operation;
   const isDocument = isDocumentWrite(code);

@@ -144,7 +144,7 @@ export async function restoreBackup(
 ): Promise<BackupSummary & { readonly deleted: number }> {
   const { replica } = store;
   const reader = new JournalReader(replica, { isBackup: true });
-  // The header lacks marks before version 6, those written during the backup, and those of single partitions.
+  // The header can lack marks, such as those written during the backup, and those of single partitions.
   if (!isOwnData) reader.checkMark = (version) => checkProtocol(version, store);
   const read = (bytes: Uint8Array, readers: readonly JournalReader[]): void => {
     file.signal?.throwIfAborted();

@@ -9,10 +9,11 @@
  */
 import { MerganserError } from '../../base/error.js';
 
-/** The number of the format. It rises when older releases can no longer read the files. */
-export const FORMAT = 1;
-/** Frames may omit past writers (`Crdt.writeBrief`). Only data that already rules out a downgrade gets this format. */
-export const BRIEF_FORMAT = 2;
+/**
+ * The number of the format. It rises when the previous release can no longer read the files. In format 2, unlike 1,
+ * frames may omit past writers (`Crdt.writeBrief`).
+ */
+export const FORMAT = 2;
 
 export interface JournalHeader {
   /** The number of the format. */
@@ -22,7 +23,7 @@ export interface JournalHeader {
   readonly incarnation: number;
   /** Whether the file begins with a checkpoint and needs no earlier file. */
   readonly checkpoint: boolean;
-  /** The checkpoint has all writes of the earlier files from this number on. Releases before 0.7 omit and ignore it. */
+  /** The checkpoint has all writes of the earlier files from this number on. Optional. */
   readonly replacesFrom?: number;
   /** Time of creation, ISO 8601. */
   readonly created: string;
@@ -67,8 +68,8 @@ export function decodeHeader(name: string, record: Uint8Array): JournalHeader | 
     return undefined;
   }
   if (typeof header?.merganser !== 'number') return undefined;
-  if (header.merganser > BRIEF_FORMAT) {
-    const message = `${name} has format ${header.merganser}; this release reads formats up to ${BRIEF_FORMAT}. Start a newer release`;
+  if (header.merganser > FORMAT) {
+    const message = `${name} has format ${header.merganser}; this release reads formats up to ${FORMAT}. Start a newer release`;
     throw new MerganserError('BAD_DATA_FOLDER', message);
   }
   return header as JournalHeader;

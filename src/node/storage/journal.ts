@@ -81,7 +81,7 @@ export interface JournalOptions extends JournalFilesOptions {
 export interface JournalStatus {
   /** Size of the files in bytes. */
   readonly bytes: number;
-  /** The bytes that the volume should gain, because a checkpoint may not fit; else 0. Nodes before 0.8 omit it. */
+  /** The bytes that the volume should gain, because a checkpoint may not fit; else 0. */
   readonly missingBytes?: number;
   /** The written fraction of the checkpoint in progress, from 0 to 1; undefined if none is in progress. */
   readonly checkpoint: number | undefined;

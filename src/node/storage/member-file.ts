@@ -23,7 +23,7 @@ import { hasLeftOrWasEvicted } from '../../sync/membership/member-table.js';
 import type { NodeLog } from '../runtime/log.js';
 import type { Disk } from './disk.js';
 import { RecordEncoder, RecordReader } from './records.js';
-import type { SavedGap } from '../../sync/replication/freed-values.js';
+import type { SavedGap } from './migrations/freed-values.js';
 
 const NAME = 'members';
 /** The name of the file while it is being written. */
@@ -46,7 +46,7 @@ export interface SavedMembers extends SavedTable {
   readonly incarnation?: number;
   /** The members whose data the node was waiting for (../cluster/awaited-members.ts); absent if there are none. */
   readonly awaited?: readonly MemberProcess[] | undefined;
-  /** The frames for which release 0.5 has freed values (sync/replication/freed-values.ts). */
+  /** The frames whose old values are freed already (migrations/freed-values.ts). */
   readonly gaps?: readonly SavedGap[] | undefined;
   /** For each node, the last run whose shares are past (../cluster/past-shares.ts). */
   readonly pastRuns?: readonly MemberProcess[] | undefined;

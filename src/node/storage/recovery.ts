@@ -22,7 +22,7 @@ import { crc32 } from 'node:zlib';
 import { parseCluster } from '../../base/cluster-name.js';
 import { MerganserError } from '../../base/error.js';
 import type { Replica } from '../../store/replica/replica.js';
-import { refoldMaps } from '../../store/writes/elements/refolding.js';
+import { refoldMaps } from './migrations/refolding.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import type { NodeLog } from '../runtime/log.js';
 import { CellPreallocation } from './cell-preallocation.js';

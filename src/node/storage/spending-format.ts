@@ -8,10 +8,10 @@
  */
 import { SIDES } from '../../crdt/bounded/escrow.js';
 import type { Use } from '../../store/replica/spending-record.js';
+import { isTableHeader } from './migrations/spending-tables.js';
 
 export const HEADER_BYTES = 512;
 export const ENTRY_BYTES = 64;
-const OVERDRAFT_BYTES = 20;
 
 export interface Header {
   /** The hash of the node's name. */
@@ -54,8 +54,7 @@ export function decodeSpending(bytes: Buffer): Content {
   const header = decodeHeader(bytes);
   const uses: Use[] = [];
   let floor = 0;
-  // Release 0.4 kept a table without amounts under this name.
-  if ('node' in header) return { header: {}, uses, floor };
+  if (isTableHeader(header)) return { header: {}, uses, floor };
   for (let at = HEADER_BYTES; at + ENTRY_BYTES <= bytes.length; at += ENTRY_BYTES) {
     const field = (i: number): number => bytes.readDoubleLE(at + 8 * i);
     const [dot, key, generation, amount] = [field(0), field(1), field(2), field(3)];
@@ -81,22 +80,4 @@ function decodeHeader(bytes: Buffer): Header {
   } catch {
     return {};
   }
-}
-
-/** Reads `INCARNATION.overdrafts` of release 0.4: limit dot (8 bytes), key (4), generation (8). */
-export function decodeOverdrafts(bytes: Buffer): Content {
-  const uses: Use[] = [];
-  for (let at = 0; at + OVERDRAFT_BYTES <= bytes.length; at += OVERDRAFT_BYTES) {
-    const [dot, key, generation] = [bytes.readDoubleLE(at), bytes.readInt32LE(at + 8), bytes.readDoubleLE(at + 12)];
-    uses.push({
-      dot,
-      key,
-      generation,
-      amount: Number.POSITIVE_INFINITY,
-      side: undefined,
-      limitDot: dot,
-      isFromReserve: true,
-    });
-  }
-  return { header: {}, uses, floor: 0 };
 }

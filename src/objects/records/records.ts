@@ -240,7 +240,7 @@ export class Records {
   watchObjects(changed: (kind: RecordKind, bucket: string, key: string) => void, signal: AbortSignal): void {
     const report = (name: string): void => {
       const [, kind = '', bucket = '', ...keyParts] = name.split('/');
-      // Release 0.3 has a record of the kind `restored`.
+      // A stored record can have the kind `restored`.
       if (kind !== 'bucket' && kind !== 'restored') changed(kind as RecordKind, bucket, keyParts.join('/'));
     };
     this.#changes.watch(ROOT, report, signal);

@@ -14,7 +14,7 @@ export interface KeySettings {
   readonly type: TypeName;
   /** The decimal places of a counter or window. */
   readonly scale?: number;
-  /** The width of a window's newest buckets in milliseconds. Absent until a node of release 0.6 has added to it. */
+  /** The width of a window's newest buckets in milliseconds. Absent if the stored window does not name it. */
   readonly bucket?: number;
   /** The retention of a window in milliseconds. */
   readonly keep?: number;

@@ -5,20 +5,30 @@
  * reserved register, the *mark* of that version. Causal order carries the mark to every replica, journal and backup
  * that gets the write. A replica with the mark keeps the gate open, also after a restart, and refuses older nodes.
  *
+ * The oldest version that links has no gate, but it has a mark too. A node of that version still links with older
+ * ones unless its data has the mark, and would relay writes to them which they misread.
+ *
  * Source: the cluster version of etcd; the feature flags of ZFS, which are active from their first use.
  * Cost: until the first use, a few look-ups and a pass over the members.
  */
-import { MerganserError } from '../../base/error.js';
 import { NEVER } from '../../base/expiry-time.js';
 import { OLDEST_PROTOCOL, PROTOCOL } from '../../base/protocol-version.js';
 import * as registers from '../../crdt/register/register.js';
 import { RESERVED, reservedKey } from '../replica/reserved-names.js';
 import type { CellWriter } from './cell-writer.js';
-import { INTERNAL, LIVE, NO_CELL } from '../replica/cells/cells.js';
+import { INTERNAL, LIVE, NO_CELL, NO_PARENT } from '../replica/cells/cells.js';
+import { NO_CLUSTER } from '../replica/cluster-view.js';
 import type { Replica } from '../replica/replica.js';
+import type { WriteGuard } from './write-guard.js';
+
+/** The room that the creation of a key needs. */
+const CELLS_FOR_MARK = 2;
 
 interface Access extends CellWriter {
   readonly replica: Replica;
+  readonly guard: WriteGuard;
+  beginChange(cell: number): number;
+  endChange(cell: number, head: number, dot: number): void;
   writableCell(tag: number, key: string): number;
 }
 
@@ -26,14 +36,19 @@ export const MARKS: readonly string[] = Array.from({ length: PROTOCOL + 1 }, (_,
   reservedKey(RESERVED.protocol, String(version)),
 );
 
-/** The oldest protocol version that can handle the data of this replica. */
+/** The oldest protocol version with which this replica can link. */
 export function requiredProtocol(replica: Replica): number {
-  for (let version = PROTOCOL; version > OLDEST_PROTOCOL; version--) {
+  return markedProtocol(replica) ?? OLDEST_PROTOCOL;
+}
+
+/** The newest version whose mark this replica has; undefined if that is none with which this release links. */
+export function markedProtocol(replica: Replica): number | undefined {
+  for (let version = PROTOCOL; version >= OLDEST_PROTOCOL; version--) {
     const cell = replica.cells.findKey(registers.register.tag, MARKS[version] as string);
     replica.resolveTree(cell);
     if (replica.cells.hasFlag(cell, LIVE)) return version;
   }
-  return OLDEST_PROTOCOL;
+  return undefined;
 }
 
 /** The version whose mark a cell is, if any. */
@@ -53,9 +68,36 @@ export class VersionGate {
   #marked = OLDEST_PROTOCOL;
   #markCell = NO_CELL;
   #lookupVersion = 0;
+  #hasOldestMark = false;
 
   constructor(access: Access) {
     this.#access = access;
+  }
+
+  /**
+   * Call it after each change. The first one gets the mark of the oldest version, under its own dot, so that no replica
+   * has it without the mark. A start must not write the mark: only a node without writes can reuse its actor.
+   */
+  markOldest(): void {
+    if (!this.#hasOldestMark && this.#access.replica.cluster !== NO_CLUSTER) this.#writeOldestMark();
+  }
+
+  #writeOldestMark(): void {
+    const access = this.#access;
+    const { replica } = access;
+    const { cells, clock, self, slots, vv } = replica;
+    // A deletion is never refused, so the mark waits for room.
+    if (cells.room < CELLS_FOR_MARK) return;
+    this.#hasOldestMark = true;
+    access.guard.onRollback(() => (this.#hasOldestMark = false));
+    if (markedProtocol(replica) !== undefined) return;
+    // Unlike `writableCell`, this packs no page, of which the caller may still hold a slot.
+    const length = cells.encode(MARKS[OLDEST_PROTOCOL] as string, NO_PARENT);
+    const found = cells.find(registers.register.tag, length, NO_PARENT);
+    const cell = found === NO_CELL ? replica.create(registers.register.tag, length, NO_PARENT) : found;
+    const dot = vv.get(self);
+    access.beginChange(cell);
+    access.endChange(cell, registers.assign(slots, cells.head(cell), self, dot, clock.next(), true, NEVER, false), dot);
   }
 
   /** Whether the data of this replica needs the version already. */
@@ -96,22 +138,5 @@ export class VersionGate {
     const cell = access.writableCell(registers.register.tag, MARKS[version] as string);
     access.mutate(cell, (head, dot) => registers.assign(slots, head, self, dot, clock.next(), true, NEVER, false));
     return true;
-  }
-
-  /**
-   * Like `tryUse`, for a write without an old form. Errors: UNSUPPORTED_VERSION.
-   * @param feature the subject of the message, such as "a value over 1 MB"
-   */
-  use(version: number, feature: string): void {
-    if (this.tryUse(version)) return;
-    const older = this.membersBelow(version);
-    const remedy =
-      older.length > 0
-        ? `depending on whether they run or are gone for good, upgrade or evict ${older.join(', ')}, or remove --compatible-with there`
-        : 'wait until this node has joined';
-    throw new MerganserError(
-      'UNSUPPORTED_VERSION',
-      `${feature} needs version ${version} of the protocol at every member: ${remedy}`,
-    );
   }
 }

@@ -45,7 +45,7 @@ import { receivedThrough } from './progress.js';
 import { FREED_FRACTION, Refetch } from './refetch.js';
 import { STALLED_MS, StalledLinks } from './stalled-links.js';
 import { isLinked } from '../membership/member.js';
-import { FreedValues } from './freed-values.js';
+import type { MissingValues } from './missing-values.js';
 
 /**
  * A peer omits the changes that other peers should deliver, until they are `lateAfterMs` old. If its frame has waited
@@ -58,7 +58,7 @@ type FramePlace = Pick<FrameStart, 'epoch' | 'seq' | 'full'>;
 
 export class Receiver {
   readonly applier: FrameApplier;
-  readonly freedValues: FreedValues;
+  missingValues: MissingValues | undefined;
   readonly #members: Membership['members'];
   readonly #stalledLinks: StalledLinks;
   /** When a part of any transfer last arrived. Other peers may be on hold for it. */
@@ -93,12 +93,11 @@ export class Receiver {
     sources: SourceSelection,
     claims: FrameClaims,
     isSendingSmallerTransfer: IsSendingSmallerTransfer,
-    membership: Pick<Membership, 'members' | 'savedMembers' | 'size'>,
+    membership: Pick<Membership, 'members' | 'size'>,
   ) {
     const { size } = membership;
     this.#members = membership.members;
     this.#stalledLinks = new StalledLinks(replica);
-    this.freedValues = new FreedValues(replica, membership, links);
     this.#size = size;
     this.#replica = replica;
     this.#options = options;
@@ -116,7 +115,7 @@ export class Receiver {
     this.#streams.set(link, stream);
     this.#releaseOrphans(now);
     this.#bulk.open(link);
-    link.isIsolated = this.freedValues.isolates(link);
+    link.isIsolated = this.missingValues?.isolates(link) === true;
     // The first ACK has the whole version vector. A new link also changes which peer is the best source for each node.
     this.#feedback.ackAll(link, stream, now);
     this.#sources.noteLinkChange(link.member?.node);
@@ -224,8 +223,8 @@ export class Receiver {
   /** Does the periodic work that concerns all peers. Must be called after `tick` was called for each link. */
   finishTick(now: number): void {
     this.applier.noteStep();
-    this.freedValues.tick();
-    for (const link of this.#streams.keys()) link.isIsolated &&= this.freedValues.isolates(link);
+    this.missingValues?.tick((node, message) => this.#links.report('different', node, message));
+    for (const link of this.#streams.keys()) link.isIsolated &&= this.missingValues?.isolates(link) === true;
     if (this.#orphans.size > 0) this.applier.isDue = true;
     this.#bulk.expire(now);
     this.#feedback.requestSources(this.#streams, now);

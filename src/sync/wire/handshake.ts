@@ -12,6 +12,7 @@ import { MerganserError } from '../../base/error.js';
 import type { Issuers } from '../../base/issuers.js';
 import { readName } from '../../base/name.js';
 import { OLDEST_PROTOCOL, PROTOCOL } from '../../base/protocol-version.js';
+import { describeOutdated } from '../../base/releases.js';
 import type { MemberRow } from '../membership/member-table.js';
 import { readRow, writeRow } from '../membership/table-message.js';
 import { readIssuers, writeIssuers } from './actor-numbers.js';
@@ -126,9 +127,10 @@ export function readHello(r: Reader): Hello {
   const oldestProtocol = r.uint();
   if (protocol < OLDEST_PROTOCOL || oldestProtocol > PROTOCOL) {
     const theirs = oldestProtocol === protocol ? `version ${protocol}` : `versions ${oldestProtocol} to ${protocol}`;
+    const remedy = protocol < OLDEST_PROTOCOL ? `: ${describeOutdated(['it'])}` : '';
     throw new MerganserError(
       'UNSUPPORTED_VERSION',
-      `the peer supports ${theirs} of the protocol, this node versions ${OLDEST_PROTOCOL} to ${PROTOCOL}`,
+      `the peer supports ${theirs} of the protocol, this node versions ${OLDEST_PROTOCOL} to ${PROTOCOL}${remedy}`,
     );
   }
   const cluster = readName(r);

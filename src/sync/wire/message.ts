@@ -48,17 +48,17 @@ export const DEFLATED = 15;
 export const PROOF = 17;
 /** The messages of partitions (partitions/channel-message.ts). Only clusters with partitions use it. */
 export const CHANNELS = 18;
-/** A question about third nodes, and the answer (inquiry-message.ts). Since version 2. */
+/** A question about third nodes, and the answer (inquiry-message.ts). */
 export const INQUIRY = 19;
-/** Primaries and relayed Redis clients (node/primary/relay-message.ts). Since version 2. The driver passes it on. */
+/** Primaries and relayed Redis clients (node/primary/relay-message.ts). The driver passes it on. */
 export const RELAY = 20;
 /** Like DEFLATED, for a peer that has offered Zstandard in its HELLO. */
 export const ZSTD = 21;
-/** Whether a client of the sender waits for replication (replication/urgency.ts). Since version 4. */
+/** Whether a client of the sender waits for replication (replication/urgency.ts). */
 export const URGENCY = 22;
-/** The IDs of the sender's cluster have changed since its HELLO (membership/cluster-id.ts). Since version 4. */
+/** The IDs of the sender's cluster have changed since its HELLO (membership/cluster-id.ts). */
 export const CLUSTER_ID = 23;
-/** For how long members have been down (membership/absences.ts). Since version 8. */
+/** For how long members have been down (membership/absences.ts). */
 export const ABSENCES = 24;
 /** Processes that have asked for the name of a running node (membership/rivals.ts). Since version 9. */
 export const RIVALS = 25;

@@ -77,15 +77,15 @@ function performAny(scene: Scene, key: string): RecordedOp<RegisterOp>[] {
     register.delete();
     return [{ op: { kind: 'delete' } }];
   }
-  const op = scene.isUpgraded === true && random.chance(60) ? performExtended(scene, key) : undefined;
+  const op = random.chance(60) ? performExtended(scene, key) : undefined;
   if (op !== undefined) return [{ op }];
   const canIncrement = Number.isInteger(register.get() ?? 0);
   if (canIncrement && random.chance(60) && allows('increment')) return incrementAtRandom(scene, key);
   return allows('assign') ? [{ op: setAtRandom(scene, key) }] : [];
 }
 
-function incrementAtRandom({ store, random, isUpgraded }: Scene, key: string): RecordedOp<RegisterOp>[] {
-  const op = { kind: 'increment', n: random.between(-2, 5), mayRun: isUpgraded === true } as const;
+function incrementAtRandom({ store, random }: Scene, key: string): RecordedOp<RegisterOp>[] {
+  const op = { kind: 'increment', n: random.between(-2, 5), mayRun: true } as const;
   const dotBefore = store.dot;
   store.register<Value>(key).increment(op.n);
   // `store.dot` counts the local operations. An extra operation means that the store first deleted an expired value.

@@ -120,10 +120,7 @@ export const sortedSubject: Subject<SortedOp> = {
  * Calls a random method of the sorted set, and returns its operations for the model. `dice` selects the method. If this
  * simulation has disabled that method, control falls through to the next method.
  */
-function performRandom(
-  { store, random, elements, allows, isUpgraded }: Scene,
-  key: string,
-): readonly RecordedOp<SortedOp>[] {
+function performRandom({ store, random, elements, allows }: Scene, key: string): readonly RecordedOp<SortedOp>[] {
   const sorted = store.sorted(key);
   const element = `m${random.below(elements)}`;
   const dice = random.below(100);
@@ -138,7 +135,7 @@ function performRandom(
   }
   if (dice < 50 && allows('set')) {
     const score = random.between(-3, 9) * 1.5;
-    const bound = isUpgraded === true ? random.pick(BOUNDS) : undefined;
+    const bound = random.pick(BOUNDS);
     if (bound === undefined) sorted.set(element, score);
     else setScore(store.elements(type.sorted.tag, spanOf(key)), spanOf(element), score, bound);
     return [{ op: { kind: 'set', time: store.replica.clock.last, score, bound }, element }];

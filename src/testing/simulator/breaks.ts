@@ -62,6 +62,9 @@ const OUTAGE = {
   times: { heartbeatMs: 30, maxGhosts: 0, scrubMs: Infinity },
 } as const;
 
+/** Without scrubs that would hide a bug, and without slices that only slow a world down. */
+const PLAIN_TIMES = { scrubMs: Infinity, fragmentBytes: 10_000, sliceCells: 2000 } as const;
+
 export const BREAKS: Readonly<Record<string, Break>> = {
   ...EXCHANGE_BREAKS,
   ...TYPE_BREAKS,
@@ -74,8 +77,8 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'reuse-actor-at-once': {
     hole: 'H7',
     bug: 'a restarted node reuses its earlier actor without asking the other nodes how many of its dots they have',
-    bias: { protocol: 1, types: ['counter', 'set', 'register'], faults: ['crash', 'slow link', 'cut'], shape: 'mesh' },
-    from: 707,
+    bias: { types: ['counter'], faults: ['crash', 'old disk', 'stop'], shape: 'mesh' },
+    from: 655,
     introduce: ({ replicator, store: { replica } }) => {
       replicator.actorReuse.tick = () => {
         const { actors, node, vv } = replica;
@@ -96,8 +99,16 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'drop-ghost-floor': {
     hole: 'H8',
     bug: 'the receiver of a full frame does not adopt its ghost floor, so it cannot forward the removals below it',
-    bias: { protocol: 1, types: ['set', 'register'], faults: ['crash', 'cut', 'break'], shape: 'mesh', isBusy: true },
-    from: 3008,
+    bias: {
+      types: ['set'],
+      faults: ['cut'],
+      shape: 'line',
+      faultPercent: 5,
+      writePercent: 15,
+      steps: 200,
+      times: { ...PLAIN_TIMES, heartbeatMs: 10, maxGhosts: 0, keepMs: 50 },
+    },
+    from: 24,
     introduce: changingFrames((frame) => ({ ...frame, ghostFloor: new VersionVector() })),
   },
   'full-as-delta': {
@@ -110,8 +121,17 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'forward-visible-changes': {
     hole: 'H1',
     bug: 'a cell is forwarded only if its visible value changed, so removals of elements that never arrived stop here',
-    bias: { protocol: 1, types: ['set', 'register'], faults: ['cut', 'slow link', 'pause'], shape: 'mesh' },
-    from: 947,
+    bias: {
+      types: ['set'],
+      faults: ['slow link', 'pause'],
+      shape: 'ring',
+      nodes: 4,
+      faultPercent: 10,
+      writePercent: 40,
+      steps: 100,
+      times: PLAIN_TIMES,
+    },
+    from: 14,
     introduce: changingType('*', (type) => ({
       merge(slots, head, localContext, otherSlots, otherHead, otherContext) {
         const before = new Writer();
@@ -128,7 +148,6 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'keep-deleted-objects': {
     bug: 'a log or sketch keeps what the other side has deleted, if that side has dropped the ghost and used the name again',
     bias: {
-      protocol: 1,
       types: ['log', 'unique', 'top', 'quantiles'],
       faults: ['cut', 'break'],
       shape: 'mesh',
@@ -186,7 +205,6 @@ export const BREAKS: Readonly<Record<string, Break>> = {
   'collect-in-transfer': {
     bug: 'a ghost is dropped although a bulk transfer has sent its cell, whose old state then undoes a later write',
     bias: {
-      protocol: 1,
       types: ['map'],
       faults: ['stall in a transfer'],
       shape: 'mesh',
@@ -204,15 +222,23 @@ export const BREAKS: Readonly<Record<string, Break>> = {
         scrubMs: Infinity,
       },
     },
-    from: 63,
+    from: 53,
     introduce: ({ store: { replica } }) => {
       replica.isInTransfer = () => false;
     },
   },
   'collect-unstable': {
     bug: 'the base of a counter reset is dropped once the connected peers have it, although other members lack it',
-    bias: { protocol: 1, types: ['counter'], faults: ['crash', 'cut', 'break'], shape: 'mesh' },
-    from: 722,
+    bias: {
+      types: ['counter'],
+      faults: ['cut'],
+      shape: 'mesh',
+      faultPercent: 15,
+      writePercent: 25,
+      steps: 150,
+      times: { ...PLAIN_TIMES, heartbeatMs: 10, maxGhosts: 0 },
+    },
+    from: 6,
     introduce: ({ store: { replica } }) => {
       const { ghosts } = replica;
       const collect = ghosts.collect.bind(ghosts);

@@ -11,7 +11,7 @@
  * Journal readers and writers come from `process.release`, the version of the code that the process runs.
  */
 import { finish } from '../../base/steps.js';
-import { refoldMaps } from '../../store/writes/elements/refolding.js';
+import { refoldMaps } from '../../node/storage/migrations/refolding.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { JournalWriter } from '../../sync/journal/journal-writer.js';
 
@@ -64,7 +64,7 @@ export class Disks {
     const isUsable = before !== undefined && !before.owner.fenced;
     const files = isUsable ? (before.old ?? readableFiles(before)) : [];
     for (const file of files) readFile(process, file);
-    if (process.release === CURRENT) finish(refoldMaps(replica));
+    if (process.release === CURRENT) finish(refoldMaps(replica, /* fewFields */ 0));
     before?.writer.close();
     // A real folder also has the member table. Here, it is taken directly from the previous process.
     if (isUsable)

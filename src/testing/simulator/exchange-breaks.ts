@@ -92,7 +92,7 @@ function dropBeforeDisk(process: Process): void {
 export const EXCHANGE_BREAKS: Readonly<Record<string, Break>> = {
   'drop-before-disk': {
     bug: 'removals are dropped from memory before the journal has them: a restart brings back what was removed',
-    bias: { protocol: 1, types: ['set', 'register'], faults: ['crash', 'old disk'], shape: 'mesh', isBusy: true },
+    bias: { types: ['set', 'register'], faults: ['crash', 'old disk'], shape: 'mesh', isBusy: true },
     from: 15,
     introduce: dropBeforeDisk,
   },

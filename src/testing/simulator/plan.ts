@@ -139,8 +139,6 @@ export interface Bias {
   readonly types: readonly TypeName[];
   readonly faults: readonly Fault[];
   readonly shape: Shape;
-  /** The protocol version with which the seed of a rare bug was found. Further messages would change its world. */
-  readonly protocol?: number;
   /** Number of nodes; three by default. */
   readonly nodes?: number;
   /** High rates of operations, faults and garbage collection. */
@@ -195,7 +193,6 @@ export function drawPlan(random: Random, known: readonly TypeName[], lightCells:
       ...drawTimes(random, isFaultless),
       maxSkewMs: faults.has('clock refused') ? 30_000 : 24 * HOUR,
       lightCells,
-      ...(bias?.protocol !== undefined && { protocol: bias.protocol }),
       ...bias?.times,
     },
     joinPercent: isBusy ? 0 : random.pick([0, 90, 90]),

@@ -28,8 +28,8 @@ import { register } from '../../crdt/register/register.js';
 export interface Release extends Inspector {
   /** The data types of this release. */
   readonly types: readonly TypeName[];
-  /** Its newest protocol between nodes; 3 by default. */
-  readonly protocol?: number;
+  /** Its newest protocol between nodes. */
+  readonly protocol: number;
   store(options: ReplicaOptions): Engine;
   replicator(store: Engine, options: ReplicatorOptions): Replicator;
   journalWriter(store: Engine, options: JournalWriterOptions): JournalWriter;
@@ -73,7 +73,7 @@ export const CURRENT: Release = {
     // A world has too few cells to exceed the usual budget.
     store.replica.pager.setLeastBudget(1);
     store.replica.pager.step(0, /* maxBytes */ 0);
-    Object.assign(store.replica.rows.policy, { patience: 0, minFields: 2 });
+    store.replica.rows.policy.minFields = 2;
     return store;
   },
   replicator: (store, options) => new Replicator(store, options),

@@ -103,7 +103,7 @@ export const TYPE_BREAKS: Readonly<Record<string, Break>> = {
   'remove-visible-type-only': {
     bug: 'removing a map field that exists as several types removes only the visible one, and the next one appears',
     bias: { types: ['map'], faults: ['cut', 'slow link'], shape: 'mesh', isBusy: true },
-    from: 19,
+    from: 2,
     introduce: changingHandles('map', (map) => {
       const remove = map.delete.bind(map);
       map.delete = (field) => {

@@ -112,10 +112,3 @@ it('the setting covers each side with a bound, and ends with a deletion', async 
   expect(store.settings('balance')).toEqual({ type: 'bounded', min: 0, initial: 0 });
   expect(() => store.bounded('balance', { durableOnly: 1 as never })).toThrow('durableOnly');
 });
-
-it('the setting waits for release 0.9 at all members', async () => {
-  const node = await aNode({ compatibleWith: '0.8' });
-  await node.ready();
-  expect(() => node.store.bounded('balance', BALANCE).increment()).toThrow('durableOnly needs version 8');
-  expect(node.store.type('balance')).toBeUndefined();
-});

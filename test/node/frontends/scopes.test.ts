@@ -47,9 +47,8 @@ describe.each(Object.entries(CONSUMERS))('%s', (_, consume) => {
     expect(valuesAt(node, 'billed')).toEqual([1]);
   });
 
-  it('says so while a member cannot honour a scope, and refuses an empty one', async () => {
-    const node = await aNode({ compatibleWith: '0.7' });
-    await expect(consume(node, ['billed'], 'charge')).rejects.toThrow('an id with a scope needs version 7');
+  it('refuses an empty scope', async () => {
+    const node = await aNode();
     await expect(consume(node, ['billed'], '')).rejects.toThrow(/scope/i);
     expect(valuesAt(node, 'billed')).toEqual([0]);
   });

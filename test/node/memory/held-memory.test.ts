@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { remedyOf } from '../../../src/console/remedies.js';
 import { MemoryControl } from '../../../src/node/memory/memory-control.js';
-import { pair } from '../../sync/lab.js';
+import { cellsOf, pair } from '../../sync/lab.js';
 
 it('the status and the refusal of a write name the absent member for which memory is held, until it is evicted', () => {
   const { lab, a, b } = pair();
@@ -33,5 +33,5 @@ it('the status and the refusal of a write name the absent member for which memor
   a.store.frontier.memory = { share: 0.7, isShort: true, isFull: false };
   lab.wait(8000);
   // The records of the eviction and of giving up stay.
-  expect([held(), a.store.replica.expiryIndex.unremoved, a.store.replica.cells.count]).toEqual([[], 0, 2]);
+  expect([held(), a.store.replica.expiryIndex.unremoved, cellsOf(a)]).toEqual([[], 0, 2]);
 });

@@ -38,7 +38,7 @@ it('the threshold for rows counts the documents of all copies', async () => {
   const cells = partitionsOf(node)
     .copies()
     .reduce((sum, { parts }) => sum + parts.engine.replica.cells.count, 0);
-  expect(cells).toBeLessThan(5 * 1000 + 2 * 100);
+  expect(cells).toBeLessThan(1100 + 100);
 });
 
 it('a serving copy creates no object storage', async () => {

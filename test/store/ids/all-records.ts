@@ -1,4 +1,4 @@
-/** A story that leaves every kind of record of ids, and every field of a session's record. It also runs on release 0.8. */
+/** A story that leaves every kind of record of ids, and every field of a session's record. */
 import { Client, Node } from '../../../property-tests/histories/cluster.js';
 import { Writer } from '../../../src/base/bytes.js';
 import { FIXED_ONE } from '../../../src/base/fixed-point.js';

@@ -1,5 +1,5 @@
 /** Receipts share blocks, and still count once beside the receipts that earlier releases have stored singly. */
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { Writer } from '../../../src/base/bytes.js';
 import {
   contentsIn,
@@ -11,6 +11,7 @@ import { RECORD_PREFIX } from '../../../src/store/features/ids/duplicates/record
 import { JournalReader } from '../../../src/sync/journal/journal-reader.js';
 import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';
 import { pair } from '../../sync/lab.js';
+import { withSingleReceipts } from './single-receipts.js';
 
 const METERS = ['calls', 'seconds', 'cents', 'tax'].map((meter) => `usage/2027-01/account-17/${meter}`);
 const book = ({ store }, id) =>
@@ -96,14 +97,13 @@ it('only the duplicates in a block are undone, once, and leave no record', () =>
 
 it.each(['a', 'b'])('a receipt of an earlier release at %s and one in a block prove a duplicate', (older) => {
   const { lab, heal, ...nodes } = apart();
-  const gate = vi.spyOn(nodes[older].store.gate, 'membersBelow');
-  gate.mockImplementation((version) => (version > 7 ? ['older'] : []));
   for (const node of [nodes.a, nodes.b]) {
-    for (const id of [1, 2, 3]) book(node, id);
+    const bookAll = () => [1, 2, 3].forEach((id) => book(node, id));
+    if (node === nodes[older]) withSingleReceipts(bookAll);
+    else bookAll();
     lab.run(10);
   }
   expect([nodes.a, nodes.b].map((node) => recordsOf(node).length).sort((x, y) => x - y)).toEqual([1, 3]);
-  gate.mockRestore();
   expect(heal()).toEqual([3, 3]);
 });
 

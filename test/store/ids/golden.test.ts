@@ -20,10 +20,6 @@ it('writes the bytes of this release', () => {
   expect(allRecords(8)).toEqual({ ...GOLDEN['0.9'], ...GOLDEN['0.10'] });
 });
 
-it('beside release 0.8, writes its bytes, with further fields at the end of an execution', () => {
-  expect(allRecords(7)).toEqual({ ...GOLDEN['0.8'], ...GOLDEN['0.9 beside 0.8'], ...GOLDEN['0.10 beside 0.8'] });
-});
-
 describe.each([
   ['0.8', 'receipt'],
   ['0.9', 'block'],

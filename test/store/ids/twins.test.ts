@@ -25,7 +25,7 @@ const [setDocument, deleteDocument, stateOf] = PLACES.document;
 function regions({ hasRows = false, ...options } = {}) {
   const lab = new Lab();
   const [a, b] = [lab.start('a', options), lab.start('b', { ...options, ahead: 5000 })];
-  for (const { store } of [a, b]) store.replica.rows.policy.patience = hasRows ? 0 : Infinity;
+  if (!hasRows) for (const { store } of [a, b]) store.replica.rows.policy.minFields = Infinity;
   lab.link(a, b);
   lab.run(300, 50);
   lab.cut(a, b);

@@ -46,7 +46,7 @@ itAtSize('a node that joins during writes gets all of them', () => {
   expect([b.store.keys('last/').length, b.store.digest()]).toEqual([100, a.store.digest()]);
 });
 
-it('only protocol 4 carries the chunks of a window, and damaged ones are refused or valid', () => {
+it('only a transfer between nodes carries the chunks of a window, and damaged ones are refused or valid', () => {
   const { slots, cells, vv } = aDay(1).replica;
   const head = cells.head(cells.findKey(window.tag, 'rate/0'));
   const encode = (protocol?: number, from = slots, state = head) => {
@@ -56,14 +56,13 @@ it('only protocol 4 carries the chunks of a window, and damaged ones are refused
   };
   const staging = new Slots(slots.actors);
   const decode = (bytes: Uint8Array) => window.read(staging, new Reader(bytes), { actor: () => 0, top: vv });
-  expect(encode(3)).toEqual(encode());
-  expect(encode(4).length).toBeLessThan(encode(3).length / 3);
-  expect(canonical(window, staging, decode(encode(4)))).toEqual(canonical(window, slots, head));
+  expect(encode(8).length).toBeLessThan(encode().length / 3);
+  expect(canonical(window, staging, decode(encode(8)))).toEqual(canonical(window, slots, head));
   const outcomes = new Set();
   for (let at = 0; at < 80; at++)
     for (const byte of [0, 63, 64, 127, 255])
       try {
-        encode(3, staging, decode(encode(4).with(at, byte)));
+        encode(undefined, staging, decode(encode(8).with(at, byte)));
         outcomes.add('valid');
       } catch (error) {
         outcomes.add((error as { code: string }).code);

@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest';
+import { FreedValues } from '../../../src/node/storage/migrations/freed-values.js';
 import { CHUNK, COMMIT } from '../../../src/sync/wire/message.js';
 import { Lab, type LabNode } from '../lab.js';
 import { MemorySpools } from '../memory-spools.js';
@@ -101,7 +102,8 @@ it('gives no other node the holes that 0.5 has left, until their values have arr
   lab.run(500);
   lab.cut(a, b);
   write(a, 2);
-  b.replicator.receiver.freedValues.restore([{ node: 'a', top: [['a', a.store.replica.incarnation, a.store.dot]] }]);
+  const gaps = [{ node: 'a', top: [['a', a.store.replica.incarnation, a.store.dot]] }];
+  b.replicator.receiver.missingValues = new FreedValues(b.store.replica, b.replicator.membership, gaps, () => {});
   lab.link(b, c);
   lab.run(1000);
   expect(shown(c)).toBe('0,0');

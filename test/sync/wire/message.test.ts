@@ -38,12 +38,12 @@ describe('a HELLO', () => {
     const refused = (protocol: number, oldestProtocol: number): (() => void) => {
       return () => readHello(body(writeHello({ ...HELLO, protocol, oldestProtocol })));
     };
-    expect(refused(11, 10)).toThrow('the peer supports versions 10 to 11 of the protocol, this node versions 1 to 9');
-    expect(refused(0, 0)).toThrow('the peer supports version 0 of the protocol, this node versions 1 to 9');
+    expect(refused(11, 10)).toThrow('the peer supports versions 10 to 11 of the protocol, this node versions 8 to 9');
+    expect(refused(7, 1)).toThrow('1 to 7 of the protocol, this node versions 8 to 9: it must first run release 0.9');
   });
 
   it('of a later release that supports this version is accepted, with additional fields at the end', () => {
-    const later = { ...HELLO, protocol: 3 };
+    const later = { ...HELLO, protocol: PROTOCOL + 1 };
     const bytes = Uint8Array.of(...writeHello(later), 7, 7);
     expect(readHello(body(bytes))).toEqual(later);
   });

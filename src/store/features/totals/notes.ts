@@ -52,7 +52,7 @@ export function isSameCurrency(a: string, b: string): boolean {
 }
 
 export class Notes {
-  /** Undefined for keys, and if a partition has a release before 0.7. */
+  /** Undefined for keys. */
   findings: Findings | undefined;
   readonly #entries = new Map<string, Entry>();
 

@@ -151,8 +151,6 @@ export class Cells {
   /** The arena for the tails. It names each tail by a *reference*: one number that packs its length and its address. */
   readonly #tails = new ByteArena();
   readonly #longNames = new LongNames();
-  /** The length of the longest name with a tail that was ever created. */
-  longestName = 0;
   /**
    * Callback for the compaction of `#tails`: moves the tail of a cell, and stores the new address in its record. `move`
    * returns the new reference, and `| 0` extracts its address.
@@ -491,7 +489,6 @@ export class Cells {
 
   /** Stores the tail of the encoded name, and returns its address. */
   #storeTail(cell: number, length: number): number {
-    this.longestName = Math.max(this.longestName, length);
     if (length >= LONG_NAME) {
       this.#longNames.add(cell, this.#nameBuffer);
       return 0;

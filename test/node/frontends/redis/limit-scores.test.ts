@@ -27,9 +27,9 @@ it('a score of ±(2^53 − 1) from the first release is that number, and infinit
   expect([await sorted.score('high'), await redis.call('ZSCORE', 'z', 'high')]).toEqual([MAX - 5, `${MAX - 5}`]);
 });
 
-it('that number and infinity stay apart while a member speaks protocol 1', () => {
+it('that number and infinity stay apart', () => {
   const lab = new Lab();
-  const [a, b] = [lab.start('a'), lab.start('b', { protocol: 1 })];
+  const [a, b] = [lab.start('a'), lab.start('b')];
   lab.link(a, b);
   lab.run(200);
   const [here, there] = [a.store.sorted('z'), b.store.sorted('z')];

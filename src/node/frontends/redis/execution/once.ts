@@ -9,7 +9,7 @@ export function isOnce(request: Request): boolean {
   return request.length(0) === 'mg.once'.length && request.word(0) === 'mg.once';
 }
 
-/** For a duplicate, MG.ONCE replies 0, and the other commands null. Errors: EXECABORT; UNSUPPORTED_VERSION. */
+/** For a duplicate, MG.ONCE replies 0, and the other commands null. Errors: EXECABORT. */
 export function runQueueOnce(context: Context, queue: readonly Request[]): void {
   const { client, reply, store } = context;
   const [naming, second] = queue.filter(isOnce) as [Request, Request?];

@@ -64,7 +64,7 @@ export type RecordKind =
   | 'trail'
   | 'undone';
 
-/** The code of many receipts in one record (receipt-block.ts). Since protocol 8, no receipt is stored singly. */
+/** The code of many receipts in one record (receipt-block.ts). Single receipts are read, but not written. */
 export const BLOCK: number = 11;
 
 const BY_CODE = new Map(Object.entries(KINDS).map(([kind, { code }]) => [code, kind as RecordKind]));

@@ -2,7 +2,7 @@
  * What one execution of a write has overwritten. Its dots are consecutive, so they identify its versions (versions.ts).
  *
  * Format: [from, [key, name…]…, seen, until]. A name is a field or element, null for the key itself, or [field, element].
- * `until` is the earliest expiry of the keys, or 0 for none. Release 0.8 has stored a flag there, or nothing.
+ * `until` is the earliest expiry of the keys, or 0 for none. A stored record can also have a flag there, or nothing.
  */
 import { NEVER } from '../../../../base/expiry-time.js';
 import { isActorKind, NO_SLOT } from '../../../../crdt/memory/slots.js';
@@ -67,7 +67,7 @@ export class Execution implements Dots {
     return (this.#written ??= new Set(this.places.map(idOfPlace))).has(idOfPlace(place));
   }
 
-  /** For an overwrite, release 0.8 has stored only the keys. */
+  /** For an overwrite, a stored record can have only the keys. */
   mayHaveWritten(place: Place): boolean {
     return this.hasWritten(place) || this.stored[1].some((entry) => entry.length === 1 && entry[0] === place[0]);
   }

@@ -1,10 +1,9 @@
 /**
- * Turns maps that have cells into rows, such as those that release 0.7 has unfolded. This frees the numbers of their
- * fields without a trace, so it is safe only after a load, before a peer, a journal or a reader has met them.
+ * Turns maps that have cells into rows, such as those that earlier releases have written. This frees the numbers of
+ * their fields without a trace, so it is safe only after a load, before a peer, a journal or a reader has met them.
  */
 import { assert } from '../../../base/assert.js';
 import { SMALL_KEY_BYTES } from '../../../base/limits.js';
-import { VARIED_ROWS } from '../../../base/protocol-version.js';
 import { ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
 import { map } from '../../../crdt/containers/map.js';
 import { NO_SLOT } from '../../../crdt/memory/slots.js';
@@ -15,16 +14,19 @@ import { encodeFields } from '../../../crdt/row/row-body.js';
 import { fieldOf } from '../../../crdt/row/row-registers.js';
 import { MAX_ROW_FIELDS } from '../../../crdt/row/row.js';
 import { storeRow } from '../../../crdt/row/stored-row.js';
-import { CHILD, homeOf, INTERNAL, LIVE } from '../../replica/cells/cells.js';
-import type { CellNumbers } from '../../replica/indexes/containers.js';
-import type { Replica } from '../../replica/replica.js';
-import { requiredProtocol } from '../version-gate.js';
-import { fitsRow } from './row-writes.js';
+import { CHILD, homeOf, INTERNAL, LIVE } from '../../../store/replica/cells/cells.js';
+import type { CellNumbers } from '../../../store/replica/indexes/containers.js';
+import type { Replica } from '../../../store/replica/replica.js';
+import { fitsRow } from '../../../store/writes/elements/row-writes.js';
+import { markedProtocol } from '../../../store/writes/version-gate.js';
 
-/** Leaves the version gate as it is, so that a start alone never prevents the return to an older release. */
-export function* refoldMaps(replica: Replica): Steps<void> {
+/** A few documents are not worth delaying the start. */
+const FEW_FIELDS = 4000;
+
+/** Waits for a start with a mark of the version gate, without which rows could reach a node that cannot read them. */
+export function* refoldMaps(replica: Replica, fewFields: number = FEW_FIELDS): Steps<void> {
   const { cells } = replica;
-  if (requiredProtocol(replica) < VARIED_ROWS || !(yield* hasManyFields(replica))) return;
+  if (markedProtocol(replica) === undefined || !(yield* hasMoreFields(replica, fewFields))) return;
   for (; replica.runDeferredWork(ITEMS_PER_STEP); yield);
   for (let cell = 1; cell < cells.end; cell++) {
     if (cell % ITEMS_PER_STEP === 0) yield;
@@ -32,9 +34,8 @@ export function* refoldMaps(replica: Replica): Steps<void> {
   }
 }
 
-/** Unpacks no page. A few documents are not worth delaying the start. */
-function* hasManyFields({ cells, rows }: Replica): Steps<boolean> {
-  const enough = rows.policy.patience * rows.policy.minFields;
+/** Unpacks no page. */
+function* hasMoreFields({ cells }: Replica, enough: number): Steps<boolean> {
   if (cells.count - cells.keyCount <= enough) return false;
   for (let cell = 1, fields = 0; cell < cells.end; cell++) {
     if (cell % (16 * ITEMS_PER_STEP) === 0) yield;
