@@ -8,7 +8,7 @@
  *
  * How a value is read depends on its origin:
  *
- *   from a caller   any JavaScript value; checked, and copied    toValue, toLazyValue, toStorable, toOperand
+ *   from a caller   any JavaScript value; checked, and copied    toValue, toStorable, toOperand
  *   from a peer     bytes; checked                               readValue, skipValue
  *   from the store  bytes that were checked before               readCheckedValue
  *
@@ -20,7 +20,7 @@
 import { Reader, Writer } from './bytes.js';
 import { compareBytes } from './byte-array.js';
 import { isWellFormed, ownText } from './text.js';
-import { LARGE_BYTES, skipEncoded } from './encoded-items.js';
+import { skipEncoded } from './encoded-items.js';
 import { EncodedValue } from './encoded-value.js';
 import { MerganserError } from './error.js';
 import { IN_PAGE } from './in-page.js';
@@ -75,14 +75,6 @@ export function copyForCaller(value: LazyValue | undefined): Value | undefined {
  */
 export function toValue(value: unknown, name?: string): Value {
   return decodeStorable(toStorable(value, name));
-}
-
-/** Like `toValue`, but an encoding of LARGE_BYTES or more is not decoded. Errors: BAD_VALUE, VALUE_TOO_LARGE. */
-export function toLazyValue(value: unknown): LazyValue {
-  const storable = toStorable(value);
-  if (!EncodedValue.is(storable) || storable.encoded.length < LARGE_BYTES) return decodeStorable(storable);
-  // Copy the bytes: a client's value is a view of its message, and would keep the whole message in memory.
-  return new EncodedValue(storable.encoded.slice());
 }
 
 /**

@@ -117,11 +117,6 @@ export async function readiness(node: string): Promise<string | undefined> {
   }
 }
 
-/** The host in the address of a node. Errors: BAD_ARGUMENT. */
-export function hostOf(node: string): string {
-  return urlAt(node, '/').hostname;
-}
-
 /** Sends a command to a node, and returns its response. */
 export function post<T>(node: string, path: string, body: object, workMs?: number): Promise<T> {
   return postJson(node, path, JSON.stringify(body), workMs);

@@ -2,7 +2,7 @@
 import type { Redis } from 'ioredis';
 import { type Content, contentIn, payloadOf } from '../../node/frontends/redis/dump/payload.js';
 import { RedisError } from '../../node/frontends/redis/resp/redis-error.js';
-import { batchesOf, isRefusal, readByCommands, withFieldExpiries } from './plain-reads.js';
+import { batchesOf, isRefusal, readByCommands } from './plain-reads.js';
 
 export interface KeyValue {
   readonly content: Content;
@@ -16,8 +16,6 @@ export interface KeyValue {
 
 /** Special replies of PTTL. */
 const [NO_KEY, NO_EXPIRY] = [-2, -1];
-/** The first byte of a hash in the DUMP of a node up to release 0.3, which lacks the expiries of fields. */
-const PLAIN_HASH = 4;
 /** A RESTORE that takes longer has noticeably delayed the expiry. */
 const SLOW_MS = 500;
 
@@ -36,12 +34,7 @@ export async function readKey(server: Redis, key: Buffer): Promise<KeyValue | un
     const content = await readByCommands(server, key, decoded);
     return content && { content, ...expiry };
   }
-  const payload = dump as Buffer;
-  if (decoded.type !== 'hash') return { content: decoded, payload, ...expiry };
-  return {
-    content: payload[0] === PLAIN_HASH ? await withFieldExpiries(server, key, decoded.fields) : decoded,
-    ...expiry,
-  };
+  return { content: decoded, ...(decoded.type !== 'hash' && { payload: dump as Buffer }), ...expiry };
 }
 
 /** Replaces a key. Errors: refusals. */

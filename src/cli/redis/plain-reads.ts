@@ -52,7 +52,7 @@ export async function readByCommands(server: Redis, key: Buffer, dumpError: Erro
   return { type, members: members.map(([name, score]) => [name, scoreOf(score.toString())]) };
 }
 
-export async function withFieldExpiries(server: Redis, key: Buffer, all: readonly HashField[]): Promise<Content> {
+async function withFieldExpiries(server: Redis, key: Buffer, all: readonly HashField[]): Promise<Content> {
   const fields: HashField[] = [];
   try {
     for (const batch of batchesOf(all)) {

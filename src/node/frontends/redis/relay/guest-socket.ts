@@ -12,7 +12,6 @@ export class GuestSocket extends EventEmitter implements TunnelUser {
   localPort = '';
   destroyed = false;
   isRecalled = false;
-  homeAnswersAboutItself = false;
   readonly #tunnel: Tunnel;
   readonly #onArrival: (session: Session) => void;
   readonly #session: Uint8Array[] = [];
@@ -88,7 +87,6 @@ export class GuestSocket extends EventEmitter implements TunnelUser {
   #arrive(session: Session): void {
     [this.remoteAddress, this.remotePort] = splitAddress(session.address);
     [this.localAddress, this.localPort] = splitAddress(session.localAddress);
-    this.homeAnswersAboutItself = session.answersAboutItself === true;
     this.#onArrival(session);
   }
 }

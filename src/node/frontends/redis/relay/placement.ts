@@ -220,7 +220,7 @@ export class Placement {
     // The first test keeps the others away from the commands for data.
     const isAboutHome =
       found.command.keys === undefined &&
-      this.#guest?.homeAnswersAboutItself === true &&
+      this.#guest !== undefined &&
       client.streamReaders.size === 0 &&
       (ABOUT_NODE.test(nameOf(request)) || subscribesToSentinel(request));
     if (!isAboutHome && !client.readsLocally) return false;

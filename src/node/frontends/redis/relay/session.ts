@@ -26,8 +26,8 @@ export interface Session extends Pick<
   readonly localAddress: string;
   readonly subscriptions: readonly (readonly [SubscriptionKind, string])[];
   readonly isMonitor: boolean;
-  /** Absent if the home has release 0.3, and so would send INFO and the like back to the primary. */
-  readonly answersAboutItself?: true;
+  /** A primary of 0.9 sends INFO and the like back to the home only with this flag. */
+  readonly answersAboutItself: true;
   readonly watched: readonly string[];
   /** The requests since MULTI, in Base64. */
   readonly queue: string | undefined;
