@@ -19,6 +19,7 @@ export function runQueueOnce(context: Context, queue: readonly Request[]): void 
   const keys = queue.filter((request) => mayWrite(context, request)).flatMap((request) => keysOf(context, request));
   const hasScope = naming.count === 4 && naming.word(2) === 'scope';
   if (naming.count !== 2 && !hasScope) throw discarded('the syntax is MG.ONCE ID [SCOPE NAME]');
+  if (hasScope && naming.length(3) === 0) throw discarded('the scope of MG.ONCE is empty; name it, or leave SCOPE out');
   const id = { id: naming.name(1), scope: hasScope ? naming.name(3) : undefined };
   reply.array(queue.length);
   const outcome = store.ids.once.execute(nameOfId(client.permissions, id), keys, () => {
