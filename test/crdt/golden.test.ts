@@ -194,6 +194,8 @@ describe('the encoding', () => {
   it.each(ALL)('of a %s has not changed', (type, golden) => {
     const { lab, a, b } = pair();
     lab.cut(a, b);
+    // The mark of the protocol would take a timestamp, which shows in later ones.
+    for (const { store } of [a, b]) store.gate.markOldest = () => undefined;
     const program = golden.program ?? PROGRAMS[type];
     program?.[0](a.store);
     program?.[1](b.store);

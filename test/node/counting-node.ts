@@ -64,8 +64,12 @@ Driver.prototype.step = function () {
   seenWrites = countWrites();
   if (isInBurst) return;
   const before = getHeapStatistics().used_heap_size;
+  const { lookups } = counts;
   step.call(this);
-  if (countWrites() === steppedWrites) idleBytes += Math.max(0, getHeapStatistics().used_heap_size - before);
+  if (countWrites() === steppedWrites) {
+    idleBytes += Math.max(0, getHeapStatistics().used_heap_size - before);
+    counts.lookups = lookups;
+  }
   steppedWrites = countWrites();
 };
 

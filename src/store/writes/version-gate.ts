@@ -38,12 +38,12 @@ export const MARKS: readonly string[] = Array.from({ length: PROTOCOL + 1 }, (_,
 
 /** The oldest protocol version with which this replica can link. */
 export function requiredProtocol(replica: Replica): number {
-  return markedProtocol(replica) ?? OLDEST_PROTOCOL;
+  return markedProtocol(replica, OLDEST_PROTOCOL + 1) ?? OLDEST_PROTOCOL;
 }
 
-/** The newest version whose mark this replica has; undefined if that is none with which this release links. */
-export function markedProtocol(replica: Replica): number | undefined {
-  for (let version = PROTOCOL; version >= OLDEST_PROTOCOL; version--) {
+/** The newest version whose mark this replica has; undefined if it has none from `oldest` on. */
+export function markedProtocol(replica: Replica, oldest: number = OLDEST_PROTOCOL): number | undefined {
+  for (let version = PROTOCOL; version >= oldest; version--) {
     const cell = replica.cells.findKey(registers.register.tag, MARKS[version] as string);
     replica.resolveTree(cell);
     if (replica.cells.hasFlag(cell, LIVE)) return version;
