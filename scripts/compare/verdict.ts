@@ -58,6 +58,12 @@ export async function judge(
   const accepted = whole.steps.flatMap(({ id, forms }) => (refusals.has(id) ? [] : forms));
   const rows = new Set<number>();
   for (let program = whole; ;) {
+    const gained = intendedAcceptances(program, await outcomesOf(program), table);
+    if (gained.size > 0) {
+      for (const row of gained.values()) rows.add(row);
+      program = { ...program, steps: program.steps.filter(({ id }) => !gained.has(id)) };
+      continue;
+    }
     const part = await differing(program);
     const differences = await compare(part);
     if (differences.length === 0) return { failure: undefined, rows: [...rows], accepted };
@@ -69,9 +75,7 @@ export async function judge(
       const key = (step === undefined ? / of ([^:]+)/.exec(subject) : /'\w+(\.\w+)/.exec(step.code))?.[1] ?? '';
       const shrunk = await shrink(part, key, async (one) => (await find(one)) !== undefined);
       const failure = { program: shrunk, difference: (await find(shrunk))! };
-      const [before, now] = await outcomesOf(shrunk);
-      const acceptsMore = [...before.refusals.keys()].some((id) => !now.refusals.has(id));
-      const row = table.findIndex((one) => matches(one, failure) && (acceptsMore || one.acceptsMore !== true));
+      const row = table.findIndex((one) => matches(one, failure));
       const cause = shrunk.steps.findLast(({ forms }) => forms.length > 0);
       if (row < 0 || cause === undefined) return { failure, rows: [...rows], accepted };
       rows.add(row);
@@ -79,6 +83,23 @@ export async function judge(
     }
     program = { ...program, steps: program.steps.filter(({ id }) => !causes.has(id)) };
   }
+}
+
+/** By step, the rows for the writes that only the present build accepts. Such a step is its own story, and need not shrink. */
+function intendedAcceptances(
+  program: Program,
+  [before, now]: readonly [Outcome, Outcome],
+  table: readonly IntendedDifference[],
+): Map<number, number> {
+  const rows = new Map<number, number>();
+  for (const step of program.steps) {
+    const code = before.refusals.get(step.id);
+    if (code === undefined || now.refusals.has(step.id) || now.fault !== undefined) continue;
+    const difference = { what: 'acceptance', subject: `step ${step.id}`, before: code, now: 'accepted' } as const;
+    const row = table.findIndex((one) => matches(one, { program: { ...program, steps: [step] }, difference }));
+    if (row >= 0) rows.set(step.id, row);
+  }
+  return rows;
 }
 
 /** Refusals come first, because they often explain the data. */

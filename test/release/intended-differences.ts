@@ -9,13 +9,12 @@ export interface IntendedDifference {
   /** The letters of the issue that has ordered it. */
   readonly issue: string;
   readonly corrects: string;
-  readonly what: 'value' | 'expiry' | 'refusal';
+  /** An `acceptance` is a write that only the previous release refuses. Its story is that one step. */
+  readonly what: 'value' | 'expiry' | 'refusal' | 'acceptance';
   /** Each matches a step of the story. */
   readonly needs: readonly RegExp[];
   /** Matches no step. */
   readonly without?: RegExp;
-  /** Set if the previous release must have refused a step that this build accepts. */
-  readonly acceptsMore?: true;
   /** These match the two results below the story. */
   readonly before: RegExp;
   readonly now: RegExp;
@@ -27,7 +26,6 @@ const SETS_EXPIRY = /ttl|expire|EXPIRE| EX |tmp\./;
 const EDITS_REGISTER =
   /register'\)\.increment|registers\/.*increment|(INCRBY|INCRBYFLOAT|APPEND) \w+\.register|KEEPTTL/;
 const REMOVES = /delete|DEL|clear|reset|take|disable|remove|trim|REM|POP|TRIM/;
-const UNAWAITED_DEBIT = /^(?!await ).*decrement/;
 
 /** Where the programs of `npm run compare` end otherwise than on the previous release, on purpose. */
 export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
@@ -78,26 +76,16 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     issue: 'BP',
     corrects: 'a key ended at the time of a deleted one',
     what: 'value',
-    needs: [SETS_EXPIRY, REMOVES],
+    needs: [SETS_EXPIRY, REMOVES, /cut|failOver|kill/],
     before: ABSENT,
     now: PRESENT,
   },
   {
     issue: 'BP',
     corrects: 'a covered debit was refused behind another write',
-    what: 'value',
-    needs: [UNAWAITED_DEBIT],
-    acceptsMore: true,
-    before: /./,
-    now: /./,
-  },
-  {
-    issue: 'BP',
-    corrects: 'a covered debit was refused behind another write, which left its amount to a later one',
-    what: 'refusal',
-    needs: [UNAWAITED_DEBIT],
-    acceptsMore: true,
-    before: /^accepted$/,
-    now: /^INSUFFICIENT_RIGHTS$/,
+    what: 'acceptance',
+    needs: [/decrement/],
+    before: /^INSUFFICIENT_RIGHTS$/,
+    now: /^accepted$/,
   },
 ];
