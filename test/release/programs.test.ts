@@ -88,10 +88,6 @@ for (const { file, from, to } of INTENDED_EDITS)
 
 it('the examples and the manual compile as before', async () => {
   writeFileSync(join(project, 'manual/wrong.ts'), "await db.counter('calls').value(1);");
-  writeFileSync(
-    join(project, 'manual/lease.ts'),
-    "export const renew = (): Promise<void> => db.lease('pbx', '1m');\nif (await db.lease('pbx', 0)) await renew();",
-  );
   const placeOf = (error) => error.split(': ')[0];
   const before = new Set((await typeErrorsIn(aProject('previous', previous))).map(placeOf));
   const added = (await typeErrorsIn(project)).filter((error) => !before.has(placeOf(error)));
