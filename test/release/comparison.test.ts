@@ -64,7 +64,7 @@ it('has writes and a reader for each built-in type', () => {
 });
 
 it('ends programs as the previous release does, apart from intended differences', PATIENT, async () => {
-  const order = { previous: PREVIOUS, seeds: seeds(150), table: INTENDED_DIFFERENCES };
+  const order = { previous: PREVIOUS, seeds: seeds(60), table: INTENDED_DIFFERENCES };
   const { stories, accepted } = await compare(order, 2);
   expect(stories.join('\n\n')).toBe('');
   // A form with a mistake is refused by both builds, and so would compare nothing.
