@@ -2,9 +2,10 @@
  * The specification of repairs (docs/internals/counting-once.md): what a key may show once all nodes have met.
  *
  * A write *precedes* another if one client has first sent them in this order, or if an execution of the second has seen an
- * execution of the first. From that order follow five rules, of which the last ranks lowest.
+ * execution of the first. From that order follow six rules, of which the last ranks lowest.
  *
  *   stays       A field has a value if nobody has removed it, and its latest expiry has not passed.
+ *   is whole    A document is whole or gone, unless an increment has created it. So an update ends with a concurrent deletion.
  *   is written  Each value is one that somebody has written.
  *   expires     A key that remains keeps its expiry, also after a deletion, unless somebody has made it permanent, or the
  *               deleting client has since written at a node that lacked its deletion.
@@ -54,6 +55,7 @@ class Model {
       if (shown.length === 0) return `is written: nobody wrote this ${field}`;
       if (this.#isClear && shown.every((one) => this.#mustEnd(one, field))) return `ends: ${field} is stale`;
     }
+    if ('state' in fields && !('queue' in fields) && this.#mustBeWhole) return 'is whole: a fragment is left';
     if (ttl !== undefined && ttl !== 'never' && this.#isNew) return 'is new: the key has inherited an expiry';
     return ttl === 'never' && this.#mustExpire ? 'expires: the key has lost its expiry' : undefined;
   }
@@ -75,10 +77,32 @@ class Model {
     return a.name !== b.name && this.#order.has(`${a.name}<${b.name}`);
   }
 
-  /** Whether the write was left out, because its linked node had the value already. */
-  #isSkipped({ assigned, found }: Effect, field: string): boolean {
-    const { type, isLinked } = this.#history.setting;
-    return type !== 'register' && isLinked === true && found.fields[field] === assigned[field];
+  /** Whether an update has left out the field, because its linked node had the value already. */
+  #isSkipped({ assigned, found, write }: Effect, field: string): boolean {
+    const { isLinked } = this.#history.setting;
+    return write.verb === 'updates' && isLinked === true && found.fields[field] === assigned[field];
+  }
+
+  // The rule `is whole`.
+
+  /** The evidence of a deletion is its tombstones. A repair that removes the twin of a `set` leaves none. */
+  get #mustBeWhole(): boolean {
+    const { type, dropsTombstones } = this.#history.setting;
+    const isTwin = (one: Effect): boolean => this.#effects.some((other) => other !== one && other.name === one.name);
+    const mayLeaveFields = (one: Effect): boolean =>
+      one.write.verb === 'increments' || (one.write.verb === 'sets' && isTwin(one));
+    return (
+      ['row', 'document'].includes(type) && !dropsTombstones && !this.#effects.some(mayLeaveFields) && this.#isClear
+    );
+  }
+
+  /** Whether a deletion has seen the document that an update has found, but not the update. */
+  #isUpdateOfDeleted(update: Effect): boolean {
+    const setsOf = ({ past }: Effect): Execution[] => [...past].filter(({ write }) => write.verb === 'sets');
+    const hasSeenDocument = (deletion: Effect): boolean =>
+      setsOf(update).every((set) => deletion.past.has(set) || this.#precedes(set, deletion));
+    const deletions = this.#effects.filter((one) => one.write.verb === 'deletes' && !isInLine(one, update));
+    return update.write.verb === 'updates' && deletions.some(hasSeenDocument);
   }
 
   // The rule `stays`.
@@ -87,7 +111,7 @@ class Model {
     const changes = this.#effects.filter(({ assigned, removed }) => field in assigned || removed.includes(field));
     const later = changes.filter((other) => this.#precedes(version, other));
     if (this.#isSkipped(version, field) || changes.some(({ past }) => past.has(version))) return false;
-    if (later.some(({ removed }) => removed.includes(field))) return false;
+    if (later.some(({ removed }) => removed.includes(field)) || this.#isUpdateOfDeleted(version)) return false;
     // Its own node's expiry counts, and a concurrent one can only extend that. A document without one takes any.
     const own = this.#latestExpiries(this.#effects.filter((one) => isInLine(one, version)));
     // A renewal does not bring back a field that had expired before it, while a concurrent write kept the key.

@@ -117,8 +117,14 @@ const STORIES: readonly (readonly [string, Setting, string, string])[] = [
   [
     'equal write of another client',
     { ...DOCUMENT, isLinked: true },
+    'bob sets ringing. us meets eu. bob fails over to us. bob updates to answered. ann updates to answered, resent to eu. cy updates to held',
+    'sales answered, never',
+  ],
+  [
+    'a set overwrites an equal one',
+    { ...DOCUMENT, isLinked: true },
     'bob fails over to us. bob sets ringing. ann sets ringing, resent to eu. cy deletes',
-    'sales ringing, never',
+    'nothing',
   ],
   [
     'renewed by another client',

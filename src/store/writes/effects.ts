@@ -60,7 +60,7 @@ export class Effects {
 export interface IdHooks {
   readonly hasDuplicates: boolean;
   readonly order: {
-    keepUnchanged(key: string, names: readonly string[], from: number, isWhole?: boolean): void;
+    keepUnchanged(key: string, names: readonly string[], from: number): void;
     testOfMovedClients(): (write: { readonly actor: number; readonly dot: number }) => boolean;
   };
   /** @param place a key, and then perhaps a field or member */

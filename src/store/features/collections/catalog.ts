@@ -69,6 +69,7 @@ import { Memberships } from './memberships.js';
 import { Search } from './search.js';
 import { MAX_SKIPPED, WAIT_OR_BUILD } from './skipped-documents.js';
 import { POLICY_PREFIX, readPolicy, type StoredPolicy } from './policy.js';
+import { UpdatesOfDeleted } from './updates-of-deleted.js';
 import { NO_FIELD, ValueIndex } from './value-index.js';
 
 /** The first four bytes of all reserved names for collections, `\0col`, as a little-endian word. */
@@ -105,6 +106,7 @@ export class Catalog {
   readonly documents: Documents;
   /** For collections that are used as queues: decides which node may hand out each document through `take`. */
   readonly homes: Homes;
+  readonly updatesOfDeleted: UpdatesOfDeleted;
   /** Counts the values that writes have looked up in unique indexes (unique.ts). */
   uniqueLookups = 0;
   readonly #access: Access;
@@ -149,6 +151,7 @@ export class Catalog {
     this.#access = access;
     this.documents = new Documents(access);
     this.homes = new Homes(access);
+    this.updatesOfDeleted = new UpdatesOfDeleted(access);
     const { replica } = access;
     this.#changedCells = new ChangesReader(replica.changes, 0);
     this.#memoryGuards = [

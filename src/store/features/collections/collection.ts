@@ -50,6 +50,7 @@ import {
   setExpiry,
   writeExpiring,
 } from '../../data-types/expiry/key-expiry.js';
+import type { EqualFields } from '../../writes/elements/register-fields.js';
 import { WrittenFields } from '../../writes/elements/written-fields.js';
 import { MapHandle } from '../../data-types/handles/map.js';
 import { hashBytes } from '../../replica/indexes/key-index.js';
@@ -118,8 +119,8 @@ export interface TakeOptions<T> {
 export type AnyDocument = Record<string, Value>;
 
 /**
- * Pass this object as the options of `set` to skip the check of unique indexes; it is recognised by identity. For
- * copies of documents that already exist elsewhere, where a duplicate value must be accepted, as in a merge.
+ * Pass this object as the options of `set` for the copy of a document that already exists elsewhere; it is recognised by
+ * identity. As in a merge, a duplicate in a unique index is accepted, and equal fields are no new writes.
  */
 export const AS_COPY: ExpiryOptions = Object.freeze({});
 
@@ -209,8 +210,8 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   }
 
   /**
-   * Creates or replaces a document. Fields that already have the given value are not written, so concurrent changes of
-   * them in other regions are kept. The document expires as the options say, or else the policy, or else the defaults
+   * Creates or replaces a document. It overwrites earlier changes of any field in other regions, so change single
+   * fields with `update`. The document expires as the options say, or else the policy, or else the defaults
    * of the node. Errors: BAD_VALUE, VALUE_TOO_LARGE, BAD_ARGUMENT, BAD_KEY, KEY_TOO_LONG, TYPE_CONFLICT,
    * UNIQUE_VIOLATION, OUT_OF_MEMORY; then nothing has changed.
    */
@@ -244,27 +245,25 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     if (plain === NO_CELL) found = access.readableCell(map.tag, key);
     if (writer === 'client' && found !== NO_CELL)
       checkWriteSize(access, this.#catalog.documents.ifLive(found), fields, /* isUpdate */ false);
-    const from = access.replica.vv.get(access.replica.self);
+    const equal = options === AS_COPY ? 'skipped' : 'written';
     // If all given fields are registers, the write cannot fail halfway, and so needs no transaction.
-    if (this.#setRegisters(key, found, fields)) {
+    if (this.#setRegisters(key, found, fields, equal)) {
       if (plain === NO_CELL) this.#replaceExpiry(key, time);
       else if (time !== undefined) setExpiry(access, key, map.tag, time);
-      if (found !== NO_CELL) access.ids?.order.keepUnchanged(key, names, from, /* isWhole */ true);
       return;
     }
     access.guard.atomically(() => {
-      MapHandle.assignFields(new MapHandle(access, key), fields);
+      MapHandle.assignFields(new MapHandle(access, key), fields, equal);
       this.#removeOtherFields(key, names);
       this.#replaceExpiry(key, time);
-      access.ids?.order.keepUnchanged(key, names, from, /* isWhole */ true);
     });
   }
 
   /** Returns false, and changes nothing, if a field needs the general path. */
-  #setRegisters(key: string, found: number, fields: WrittenFields): boolean {
+  #setRegisters(key: string, found: number, fields: WrittenFields, equal: EqualFields): boolean {
     const { names } = fields;
     const access = this.#access;
-    if (!access.registerFields.prepare(found, fields)) return false;
+    if (!access.registerFields.prepare(found, fields, equal)) return false;
     const document = found === NO_CELL ? access.writableCell(map.tag, key) : found;
     access.registerFields.write(document);
     if (access.replica.containers.live(document) > names.length) this.#removeOtherFields(key, names);
@@ -348,9 +347,10 @@ export class Collection<T extends object = AnyDocument, Input = never> {
    *   would otherwise block its queue
    */
   #update(key: string, changes: WrittenFields, options: ExpiryOptions, writer?: 'client' | 'take'): boolean {
-    const { documents } = this.#catalog;
+    const { documents, updatesOfDeleted } = this.#catalog;
     // The handle keeps the cell, so the key is looked up once.
     const handle = new MapHandle(this.#access, key);
+    updatesOfDeleted.prepare(MapHandle.cellOf(handle));
     const document = documents.ifLive(MapHandle.cellOf(handle));
     if (writer === 'client') checkWriteSize(this.#access, document, changes, /* isUpdate */ true);
     checkChanges(changes);
@@ -373,21 +373,21 @@ export class Collection<T extends object = AnyDocument, Input = never> {
       checkUnique(this.#catalog, unique, { collection: this.name, key, fields: fields.object, keepsOthers: true });
     const time = requested ?? this.#expiryToRewrite(key, ttl);
     const sizeBefore = handle.size();
-    // An assignment is atomic by itself. Only a step after it needs a transaction, which copies the document.
-    if (time === undefined && fields.removed.length === 0 && sizeBefore + fields.names.length <= MAX_DOCUMENT_FIELDS) {
-      MapHandle.assignFields(handle, fields);
-      return true;
-    }
+    const from = this.#access.replica.vv.get(this.#access.replica.self);
     const write = (): void => {
-      MapHandle.assignFields(handle, fields);
+      MapHandle.assignFields(handle, fields, 'skipped');
       if (fields.removed.length > 0) MapHandle.deleteAll(handle, fields.removed);
       // Check the limit only if the document grows. Merges and direct writes to its map can exceed the limit, and the
       // document must still be open to `update` and `take`.
       const size = handle.size();
       if (size > sizeBefore) checkFieldCount(size);
     };
-    if (time === undefined) this.#access.guard.atomically(write);
-    else writeExpiring(this.#access, key, map.tag, time, write);
+    if (time !== undefined) writeExpiring(this.#access, key, map.tag, time, write);
+    // An assignment is atomic by itself. Only a step after it needs a transaction, which copies the document.
+    else if (fields.removed.length === 0 && sizeBefore + fields.names.length <= MAX_DOCUMENT_FIELDS)
+      MapHandle.assignFields(handle, fields, 'skipped');
+    else this.#access.guard.atomically(write);
+    updatesOfDeleted.note(document, from);
     return true;
   }
 
@@ -406,7 +406,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     return time === NEVER ? undefined : time;
   }
 
-  /** Deletes a document. Concurrent changes of its fields in other regions survive. Returns whether it existed. */
+  /** Deletes a document, with concurrent updates in other regions. A concurrent `set` survives. Returns whether it existed. */
   delete(id: string, options?: NoOptions): boolean {
     refuseOptions(options);
     const key = this.#keyOf(id);

@@ -58,12 +58,19 @@ interface ReplicaParts extends ReplicaCore {
   readonly disk: SpilledBytes | undefined;
 }
 
+/** Sees each cell into which a received state is merged. `context` covers what it had seen. It must not use the store. */
+export interface MergeObserver {
+  before(cell: number): void;
+  after(cell: number, context: VersionVector): void;
+}
+
 /** If more abandoned frames wait for cleanup, the oldest is cleaned up at once. */
 const MAX_ABANDONED = 8;
 
 export class FrameMerger implements MergeTarget {
   /** Large frames that are applied but not yet merged. */
   overlay: Overlay | undefined;
+  observer: MergeObserver | undefined;
   #lastOverlayId = 0;
   readonly #replica: ReplicaParts;
   /** The staging areas of large frames that are still arriving. Their cells must not be dropped. */
@@ -341,8 +348,10 @@ export class FrameMerger implements MergeTarget {
     if (cells.head(cell) !== NO_SLOT || !isNewWrite) return false;
     beforeImages.mergedOverlay = this.overlay?.id;
     beforeImages.save(cell);
+    this.observer?.before(cell);
     cells.setHead(cell, slot);
     this.#noteMerged(cell, this.#replica.type(cell), slot, frame, isNewWrite);
+    this.observer?.after(cell, context);
     beforeImages.mergedOverlay = undefined;
     return true;
   }
@@ -363,6 +372,7 @@ export class FrameMerger implements MergeTarget {
    */
   #mergeCell(cell: number, context: VersionVector, frame: DecodedFrame, otherHead: number): void {
     const { slots, cells } = this.#replica;
+    this.observer?.before(cell);
     // Compaction moves stored values, so it is safe only between changes of cells, as here.
     slots.compact();
     // `type.merge` sets this flag if it adds writes. Returning it with the new head would allocate an object per cell.
@@ -378,6 +388,7 @@ export class FrameMerger implements MergeTarget {
     slots.floorOfOmitted = undefined;
     if (newHead !== head) cells.setHead(cell, newHead);
     this.#noteMerged(cell, type, newHead, frame, slots.hasNewDots);
+    this.observer?.after(cell, context);
   }
 
   /**

@@ -6,8 +6,8 @@
  * needs no rollback, which would copy each state before its change. All fields get the same time: if two regions write
  * a document at once, the fields that both have changed come from the same region.
  *
- * Example: a document has the fields { state: 'queued', at: 5 }, and is set to { state: 'up', at: 5 }. `prepare` finds
- * both fields, and `write` changes only `state`.
+ * Example: a document has the fields { state: 'queued', at: 5 }, and is updated with { state: 'up', at: 5 }. `prepare`
+ * finds both fields, and `write` changes only `state`. A whole `set` writes both.
  *
  * Cost: a tenth of a microsecond per field that stays the same, and three times as much for one that changes.
  */
@@ -35,6 +35,9 @@ const OTHER_CELLS = 3;
 const SHORT_WRITE_BYTES = 144;
 /** The cells of a new map, as many as `Containers.fill` takes. */
 const NEW_CELLS = new Int32Array(64);
+
+/** What happens to a field that has the given value already. Only a written one counts against a concurrent write. */
+export type EqualFields = 'written' | 'skipped';
 
 /** A field in `prepare` and `write`. These objects are reused, so that a write allocates little. */
 interface PreparedField {
@@ -70,7 +73,7 @@ export class RegisterFields {
    * writes, for example because the node is stopping.
    * @param mapCell the cell of the map, or NO_CELL if it must be created
    */
-  prepare(mapCell: number, fields: WrittenFields): boolean {
+  prepare(mapCell: number, fields: WrittenFields, equal: EqualFields): boolean {
     const { names } = fields;
     const replica = this.#replica;
     const { cells, slots } = replica;
@@ -96,13 +99,14 @@ export class RegisterFields {
       view.setUint32(field.start + 4, timeHigh, true);
       if (!this.#encodeValue(fields, i, valueStart)) return false;
       const isUnchanged =
+        equal === 'skipped' &&
         field.cell !== NO_CELL &&
         registers.showsEncoded(slots, cells.head(field.cell), encoded.buffer, valueStart, encoded.length);
       field.end = isUnchanged ? field.start : encoded.length;
       // Each changed field counts as one write that needs memory.
       if (!isUnchanged && !isFolded) this.#guard.checkMemory();
     }
-    if (isFolded && this.#compareWithRow(mapCell)) this.#guard.checkMemory();
+    if (isFolded && (equal === 'written' || this.#compareWithRow(mapCell))) this.#guard.checkMemory();
     return true;
   }
 
