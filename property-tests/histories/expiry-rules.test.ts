@@ -4,6 +4,7 @@
  */
 import { expect, it } from 'vitest';
 import { FIXED_ONE, parseFixed } from '../../src/base/fixed-point.js';
+import { spanOf } from '../../src/base/span.js';
 import { addTo } from '../../src/node/frontends/redis/strings/increments.js';
 import { Strings } from '../../src/node/frontends/redis/strings/strings.js';
 import { pair } from '../../test/sync/lab.js';
@@ -12,6 +13,7 @@ import { extent } from '../runs.js';
 const KEY = 'k';
 const MS_OF = { seconds: 20_000, minutes: 600_000, hours: 7_200_000, days: 200_000_000 };
 
+const ZERO = { keySpan: () => spanOf(KEY), length: () => 1, span: () => spanOf('0') };
 const number = (store) => new Strings(store).number(KEY);
 const set = (ttl?) => (store) => new Strings(store).set(KEY, Buffer.from('1'), ttl && { ttl });
 
@@ -19,6 +21,7 @@ const NAMINGS = {
   SET: set(),
   'SET for minutes': set(MS_OF.minutes),
   'SET for days': set(MS_OF.days),
+  'SET to zero for minutes': (store) => new Strings(store).setFrom(ZERO as never, 2, { ttl: MS_OF.minutes }),
   'EXPIRE in minutes': (store) => store.expire(KEY, MS_OF.minutes),
   'EXPIRE in days': (store) => store.expire(KEY, MS_OF.days),
   PERSIST: (store) => store.persist(KEY),

@@ -19,11 +19,11 @@ import type { Elements } from '../../../../store/writes/elements/elements.js';
 import { commandsOn, currentText, removeNamed, replyName, replyValue } from '../containers/elements.js';
 import { forReading, isRow } from '../../../../store/writes/elements/row-elements.js';
 import { incrementPlainField, setInRow, setPlainField } from '../../../../store/writes/elements/element-writes.js';
-import type { Span } from '../../../../base/span.js';
+import { type Span, spanOf } from '../../../../base/span.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 
 /** The default `mergeNote`: the text in docs/build/redis.md on the outcome if two regions write concurrently. */
-export const LAST_WINS = 'fields merge one by one; of each, the last write wins';
+export const LAST_WINS = 'fields merge one by one; of each, the last write wins. Concurrent increments add to a zero';
 
 const { read, write } = commandsOn(mapType.tag);
 
@@ -160,11 +160,14 @@ function setFields(store: Engine, request: Request): number {
   const fields = store.elements(mapType.tag, request.keySpan(1));
   fields.prefetch((request.count - 2) >>> 1);
   const time = store.commands.nextTimestamp();
-  const createdInRow = setInRow(fields, request, 2, time);
+  let hasReset = false;
+  for (let i = 3; i < request.count && !hasReset; i += 2) hasReset = store.numbers.isReset(request.span(i));
+  const createdInRow = hasReset ? undefined : setInRow(fields, request, 2, time);
   if (createdInRow !== undefined) return createdInRow;
   let created = 0;
   for (let i = 2; i < request.count; i += 2) {
-    const outcome = setPlainField(fields, request.nameSpan(i), request.span(i + 1), time);
+    const isReset = hasReset && store.numbers.isReset(request.span(i + 1));
+    const outcome = isReset ? 'shared' : setPlainField(fields, request.nameSpan(i), request.span(i + 1), time);
     if (outcome === 'created') created++;
     if (outcome !== 'shared') continue;
     if (!fields.find(request.nameSpan(i))) created++;
@@ -181,6 +184,10 @@ function checkFields(request: Request): void {
 
 /** Replaces a field of any type. */
 export function setField(store: Engine, map: MapHandle, field: string, value: Uint8Array): void {
+  if (store.numbers.isReset(spanOf(value))) {
+    store.numbers.resetField(map.key, field, storedValueOf(value) as string);
+    return map.persist(field);
+  }
   const type = map.type(field);
   if (type === undefined || type === 'register') return map.set(field, storedValueOf(value));
   // A field of another type must be deleted first. The transaction undoes the deletion if the new value is refused.

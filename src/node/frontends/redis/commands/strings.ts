@@ -25,6 +25,7 @@ import { addFloat, BOTH_COUNT, addTo } from '../strings/increments.js';
 import { isString } from '../strings/strings.js';
 
 const LAST_WINS = 'the last write wins';
+const SETS_OR_RESETS = 'the last write wins; concurrent increments add to a zero';
 /** Keys with a value: KEY VALUE KEY VALUE … */
 const PAIRS = { first: 1, last: -1, step: 2 } as const;
 
@@ -41,7 +42,7 @@ export const STRINGS: Commands = {
     arity: atLeast(3),
     keys: ONE_KEY,
     effects: ['write'],
-    mergeNote: LAST_WINS,
+    mergeNote: SETS_OR_RESETS,
     isQuick: true,
     run: set,
   },
@@ -61,7 +62,7 @@ export const STRINGS: Commands = {
     arity: 4,
     keys: ONE_KEY,
     effects: ['write', 'delete'],
-    mergeNote: LAST_WINS,
+    mergeNote: SETS_OR_RESETS,
     isQuick: true,
     run: setExpiring(SECONDS),
   },
@@ -69,7 +70,7 @@ export const STRINGS: Commands = {
     arity: 4,
     keys: ONE_KEY,
     effects: ['write', 'delete'],
-    mergeNote: LAST_WINS,
+    mergeNote: SETS_OR_RESETS,
     isQuick: true,
     run: setExpiring(MILLISECONDS),
   },
@@ -123,7 +124,7 @@ export const STRINGS: Commands = {
     arity: atLeast(3),
     keys: PAIRS,
     effects: ['write'],
-    mergeNote: LAST_WINS,
+    mergeNote: SETS_OR_RESETS,
     addsItems: true,
     run(context, request) {
       checkPairs(request);
