@@ -82,7 +82,7 @@ const READS = {
   top: { largest: [[50]], total: [[]] },
   peak: { value: [[]] },
   list: { get: [['x']], values: [[]], range: [[0, 50]], size: [[]] },
-  stream: { get: [['1-1']], after: [['0-0', 100]], last: [[100]], size: [[]] },
+  stream: { get: [['1-1']], since: [[undefined]], last: [[100]], size: [[]] },
   store: {
     find: [
       query({}),

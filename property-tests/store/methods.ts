@@ -410,6 +410,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       lowerMin: [whole(1, 480 - Number.MAX_SAFE_INTEGER)],
       recoverUp: [POSITIVE],
       delete: [],
+      forceDelete: [],
     },
   },
   map: {
@@ -505,7 +506,7 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
       add: [VALUE, options({ id: among(undefined) })],
       get: [ENTRY],
       last: [optional(COUNT)],
-      after: [ENTRY, COUNT],
+      since: [among(undefined, '')],
       size: [],
       delete: [ENTRY],
       trim: [COUNT],

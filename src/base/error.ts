@@ -66,6 +66,8 @@ export const ERRORS = {
   LEAVING: 'The node is leaving its cluster for good: it takes no more writes. Write at another node.',
   MEMBER_ALIVE:
     'The node still runs: this node or another one receives its messages. Stop it first, or force the eviction.',
+  MEMBER_DOWN:
+    'Deleting a bounded counter erases the changes that other nodes make until they receive the deletion, and a member is down or cut off. Nothing was changed. Try again once it is back or evicted, or use `forceDelete`.',
   TOO_MANY_MEMBERS:
     'The member table is full. If members are gone for good, evict them: ended members make room once all others are up. Give nodes that restart a fixed --node name, so that they keep their row.',
   DIVERGED_WRITES:
@@ -92,6 +94,8 @@ export const ERRORS = {
     'Too many operations wait for the connection, or at the node for other nodes or a backing store. Await the earlier ones. For the connection, you can also raise `maxQueued`.',
   DISCONNECTED:
     'The connection ended before the operation was answered, and the client cannot repeat it. Its outcome is unknown.',
+  WRITES_MISSING:
+    'The client has written this key at another node, and has then failed over to a node that has not received that write yet. Nothing was changed. Write the whole value with `set`, or try again once the other node is back.',
   CONNECT_FAILED: 'No endpoint could be reached. Check the address, and that the server runs.',
   NOT_A_NODE:
     'The server at this address is no Merganser node. Check the host, the port, the path, and whether the address begins with ws:// or wss://.',
@@ -149,7 +153,7 @@ export const ERRORS = {
   BAD_TOKEN:
     'The session token is damaged, or this version does not know its format. Start a new session, and store tokens unchanged.',
   BAD_CURSOR:
-    'The log cursor is damaged or belongs to another log. Store cursors unchanged; without one, a log is read from its oldest entry.',
+    'The cursor is damaged or belongs to another log or stream. Store cursors unchanged; without one, reading begins at the oldest entry.',
   LOST_WRITES:
     'A node crashed or stopped before it had sent its last writes, such as those that a session token covers, so no node has them. Write them again, or continue without them.',
 } as const;

@@ -182,6 +182,7 @@ const TYPES = {
       raiseMax: { code: 124, takes: 'integer', operandNames: ['max'], noExpiry: true },
       lowerMin: { code: 125, takes: 'integer', operandNames: ['min'], noExpiry: true },
       delete: { code: 122, effect: 'delete' },
+      forceDelete: { code: 126, effect: 'delete' },
     },
     reads: { value: { code: 118 }, available: { code: 119 }, availableUp: { code: 120 }, lost: { code: 121 } },
     live: { subscribe: 'value', subscribeAvailable: 'available', subscribeAvailableUp: 'availableUp' },
@@ -270,7 +271,7 @@ const TYPES = {
     },
     reads: {
       get: { code: 165, takes: 'element' },
-      after: { code: 166, takes: 'named integer' },
+      since: { code: 170, takes: 'text', operandNames: ['cursor'] },
       last: { code: 167, takes: 'count', defaultOperand: 10 },
       size: { code: 169 },
     },

@@ -25,6 +25,6 @@ export const SERVED_BY: Readonly<Record<number, string>> = {
   [Op.list.values]: 'listValues',
   [Op.list.range]: 'listRange',
   [Op.stream.get]: 'lazyGet',
-  [Op.stream.after]: 'listAfter',
+  [Op.stream.since]: 'lazySince',
   [Op.stream.last]: 'listLast',
 };

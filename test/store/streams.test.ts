@@ -14,8 +14,8 @@ it('a stream keeps its entries in the order of their identifiers', () => {
   expect(stream.last()).toEqual(ids.map((id, i) => ({ id, value: ['a', { b: 1 }, 'c'][i] })));
   expect([stream.get(ids[1] as string), stream.get('1-0'), stream.size()]).toEqual([{ b: 1 }, undefined, 3]);
   expect(stream.last(1)).toEqual([{ id: ids[2], value: 'c' }]);
-  expect(stream.after(ids[0] as string, 1)).toEqual([{ id: ids[1], value: { b: 1 } }]);
-  expect(stream.after('0-0', 9)).toEqual(stream.last());
+  expect(stream.since(ids[0]).entries).toEqual(stream.last(2));
+  expect(stream.since().entries).toEqual(stream.last());
 });
 
 it('identifiers are compared as numbers, up to 2^64', () => {
@@ -58,9 +58,9 @@ it('entries that two regions add at the same time are all in the stream, in the 
   expect(here.last()).toEqual(there.last());
   expect(new Set(valuesOf(here))).toEqual(new Set(['a1', 'a2', 'b1', 'b2']));
   const newest = here.last(1)[0]?.id ?? '';
-  expect(there.after(newest, 9)).toEqual([]);
+  expect(there.since(newest).entries).toEqual([]);
   const id = there.add('after');
-  expect(there.after(newest, 9)).toEqual([{ id, value: 'after' }]);
+  expect(there.since(newest).entries).toEqual([{ id, value: 'after' }]);
 });
 
 it('a group delivers each entry to one consumer, until it is acknowledged', () => {

@@ -11,7 +11,16 @@ import { NO_OPTIONS } from '../../base/known-options.js';
 import type { Engine } from '../../store/engine.js';
 import { Bounded } from '../../store/data-types/handles/bounded.js';
 import type { Register } from '../../store/data-types/handles/register.js';
-import { isWait, addsContent, checkMayExpire, isLeaseWrite, isShare, Op, typeOf } from '../../protocol/methods.js';
+import {
+  followsCursor,
+  isWait,
+  addsContent,
+  checkMayExpire,
+  isLeaseWrite,
+  isShare,
+  Op,
+  typeOf,
+} from '../../protocol/methods.js';
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
 import { declareCollection, isCollectionRead, isDocumentWrite, readCollection, writeDocument } from './collections.js';
@@ -98,6 +107,8 @@ export function concernsSnapshots({ code }: Operation): boolean {
 export function performRead(store: Engine, target: Target, operation: Operation): unknown {
   if (concernsSnapshots(operation)) throw new MerganserError('MALFORMED_MESSAGE', 'a snapshot has no subscriptions');
   if (isWait(operation)) throw new MerganserError('MALFORMED_MESSAGE', 'a wait for replication has no subscriptions');
+  if (operation.code === Op.store.streamAfter)
+    throw new MerganserError('BAD_ARGUMENT', 'after would miss late entries: upgrade the SDK, and use since(id)');
   if (isCollectionRead(operation.code)) return readCollection(store, operation);
   if (operation.code === Op.store.totals) return store.openTotals.read(readTotalsOperand(operation));
   if (operation.code === Op.store.changes) {
@@ -107,7 +118,7 @@ export function performRead(store: Engine, target: Target, operation: Operation)
   const { moment } = store.replica;
   return moment.run(() => {
     const result = perform(isStoreMethod(operation) ? store : target.handle(store), operation);
-    if (!(result instanceof Listing) && operation.code !== Op.log.since) return result;
+    if (!(result instanceof Listing) && !followsCursor(operation)) return result;
     // A listing ends with the next write, so it is encoded before other clients are served.
     const pieces = finish(new ValueEncoder().encode(result instanceof Listing ? result.batches() : result));
     moment.checkRoom(totalLength(pieces));

@@ -82,6 +82,7 @@ const TABLE: Table = {
     raiseMax: PLAIN,
     lowerMin: PLAIN,
     delete: EMPTIES,
+    forceDelete: EMPTIES,
   },
   presence: { join: PLAIN, leave: removes('element') },
   doc: { apply: PLAIN, delete: EMPTIES },

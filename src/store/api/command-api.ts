@@ -50,6 +50,10 @@ export class CommandApi {
     return this.#replica.cluster.unreachableRegions();
   }
 
+  get hasAbsentMembers(): boolean {
+    return this.#replica.cluster.absent().length > 0;
+  }
+
   get incarnation(): number {
     return this.#replica.incarnation;
   }

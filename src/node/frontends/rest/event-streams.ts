@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
-import { Op, typeOf } from '../../../protocol/methods.js';
+import { followsCursor, Op, typeOf } from '../../../protocol/methods.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import { EVENTS_TYPE } from '../../http/problem.js';
 import { hasLiveResult } from './collections.js';
@@ -53,9 +53,9 @@ export class EventStreams {
     if (request.method === 'HEAD') return void response.writeHead(200, { 'content-type': EVENTS_TYPE }).end();
     // A client that reconnects sends the id of the last event that it has received.
     const lastId = request.headers['last-event-id'] as string | undefined;
-    // For `since`, the source delivers the new entries of a log. For other reads, it delivers the current result.
+    // For `since`, the source delivers the new entries of a log or stream. For other reads, it delivers the current result.
     const openSource = (changed: () => void): LiveSource => {
-      if (operation.code === Op.log.since) return new LiveLog(store, this.#memory, target, operation, changed, lastId);
+      if (followsCursor(operation)) return new LiveLog(store, this.#memory, target, operation, changed, lastId);
       if (operation.code !== Op.store.changes) return new LiveValue(topics, this.#memory, command, changed, lastId);
       const { prefix, cursor } = readChangesOperand(operation);
       return new LiveChanges(store, this.#memory, { prefix, cursor: lastId ?? cursor }, changed);

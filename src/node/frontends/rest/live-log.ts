@@ -1,11 +1,12 @@
 /**
- * The source of server-sent events (event-stream.ts) for the read `since` of a log. Its events are pages of new
+ * The source of server-sent events (event-stream.ts) for the read `since` of a log or stream. Its events are pages of new
  * entries, and their ids are cursors. So a client that reconnects receives each entry once, at any node.
  */
 import type { Steps } from '../../../base/steps.js';
 import type { Operation } from '../../../protocol/operands.js';
 import type { Engine } from '../../../store/engine.js';
 import type { Log } from '../../../store/data-types/handles/log.js';
+import type { Stream } from '../../../store/data-types/handles/stream.js';
 import type { Target } from '../../service/target.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import type { LiveEvent, LiveSource } from './event-stream.js';
@@ -37,14 +38,16 @@ export class LiveLog implements LiveSource {
     this.#target = target;
     this.#operation = { ...operation, value: cursor ?? operation.value };
     this.#changed = changed;
-    this.#unwatch = store.watch('log', target.name, changed);
+    this.#unwatch = store.watch(target.type, target.name, changed);
   }
 
   /** Returns the next page as an event, and advances the cursor; undefined if there is nothing new. */
   *next(): Steps<LiveEvent | undefined> {
-    const page = (this.#target.handle(this.#store) as Log).lazySince(this.#operation.value as string | undefined);
+    const page = (this.#target.handle(this.#store) as Log | Stream).lazySince(
+      this.#operation.value as string | undefined,
+    );
     // An empty page is sent only to report `missed`: the log's cap has dropped entries before the client received them.
-    if (page.entries.length === 0 && !page.missed) return undefined;
+    if (page.entries.length === 0 && !('missed' in page && page.missed)) return undefined;
     this.#operation.value = page.cursor;
     // Schedule another event for the entries that did not fit into this page.
     if (page.more === true) this.#changed();

@@ -1,6 +1,6 @@
 /**
- * Stream: entries in the order of their identifiers, which the stream generates (crdt/containers/stream.ts). Readers remember the
- * identifier of the last entry that they have received, or share the entries as a group (stream-group.ts).
+ * Stream: entries in the order of their identifiers, which the stream generates (crdt/containers/stream.ts). Readers follow
+ * a cursor (stream-pages.ts), or share the entries as a group (stream-group.ts).
  *
  * An identifier is a time and a sequence number, such as `1700000000000-5`. Each entry is a cell, named by the *sort
  * key* of its identifier: a spelling that sorts correctly as text. The cells of groups and consumers sort after all
@@ -12,7 +12,6 @@
  *   `largestId`           the largest identifier so far, even if its entry was removed
  */
 import { checkBoolean, checkWhole, describeValue } from '../../../base/argument.js';
-import { checkElement } from '../../../base/element.js';
 import { MerganserError } from '../../../base/error.js';
 import type { ExpiryOptions } from '../../../base/expiry-time.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../../base/known-options.js';
@@ -20,10 +19,12 @@ import { copyForCaller, type LazyValue, toStorable } from '../../../base/value.j
 import { idOfSortKey, sortKeyOf, laterOf } from '../../../crdt/containers/stream-id.js';
 import { NO_CELL } from '../../replica/cells/cells.js';
 import { CONSUMERS, GROUPS, StreamGroup } from './stream-group.js';
+import { type StreamPage, StreamPages } from './stream-pages.js';
 import { StreamReader } from './stream-reader.js';
 import { checkId, StreamCells, type StreamEntry } from './stream-cells.js';
 import { addEntry, removeOldest, type Trace } from '../../writes/elements/stream-entries.js';
 import type { Listing } from './listing.js';
+import { PAGE_BYTES } from './log.js';
 
 export interface AddOptions {
   /** The identifier of the entry, larger than all before; by default a new one that no other region chooses. */
@@ -79,23 +80,18 @@ export class Stream<T = unknown> extends StreamCells {
   }
 
   /**
-   * Up to `n` entries after this identifier, the oldest first; `0-0` begins with the first one. An entry that another
-   * region has added can arrive later than a newer one. Readers that must receive every entry use a group.
+   * The entries that a reader has not received, however late they have arrived. Pass the cursor of each result to the next
+   * call. The first call takes none, or the identifier after which to begin. Errors: BAD_CURSOR.
    */
-  after(id: string, n: number, options?: NoOptions): StreamEntry<T>[] {
+  since(cursor?: string, options?: NoOptions): StreamPage<T> {
     refuseOptions(options);
-    return this.listAfter(id, n)
-      .toArray()
-      .map(decoded<T>);
+    const page = this.lazySince(cursor, Number.POSITIVE_INFINITY);
+    return { ...page, entries: page.entries.map(decoded<T>) };
   }
 
   /** @internal */
-  listAfter(id: string, n: number): Listing<StreamEntry<LazyValue>> {
-    checkElement(id);
-    checkWhole('n', n, 0);
-    const orEqual = true;
-    const from = this.rankOf(id, orEqual);
-    return this.listRange(from, from + n);
+  lazySince(cursor?: string, maxBytes: number = PAGE_BYTES): StreamPage<LazyValue> {
+    return new StreamPages(this.access, this.key).page(cursor, maxBytes);
   }
 
   /** Number of entries. */

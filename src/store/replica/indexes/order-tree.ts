@@ -117,6 +117,20 @@ export class OrderTree {
     return bookmark;
   }
 
+  /** The rank of a bookmark that `rememberCursor` has kept, or else 0. */
+  rankOfCursor(cursor: string): number {
+    return this.#bookmarks?.get(cursor)?.rank ?? 0;
+  }
+
+  /** Keeps a bookmark for readers that leave no trace but their cursor, and forgets the oldest beyond `limit`. */
+  rememberCursor(cursor: string, bookmark: Bookmark, limit: number): void {
+    const bookmarks = (this.#bookmarks ??= new Map());
+    bookmarks.delete(cursor);
+    bookmarks.set(cursor, bookmark);
+    const cursors = [...bookmarks.keys()].filter((reader) => typeof reader === 'string');
+    if (cursors.length > limit) bookmarks.delete(cursors[0]);
+  }
+
   removeBookmark(reader: unknown): void {
     this.#bookmarks?.delete(reader);
   }

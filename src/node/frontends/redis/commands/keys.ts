@@ -233,6 +233,8 @@ function copy(context: Context, request: Request): void {
 function remove({ client, store, strings, reply }: Context, request: Request): void {
   // With several keys, check their lengths first, so that the command cannot fail on a key after deleting others.
   if (request.count > 2) checkKeys(request);
+  if (request.count > 2 && store.commands.hasAbsentMembers)
+    for (let i = 1; i < request.count; i++) store.checkDeletion(request.key(i));
   let count = 0;
   for (let i = 1; i < request.count; i++) {
     if (!store.byteKeys.has(request.keySpan(i))) {
@@ -267,6 +269,9 @@ function move(context: Context, from: string, to: string): void {
 /** FLUSHDB and FLUSHALL. Gauges and presences stay, because they belong to connected clients. */
 function flush(context: Context, request: Request, databases: readonly number[]): void {
   if (!request.endsWithOptional(1, 'sync', 'async')) throw syntaxError();
+  for (const { store } of keyspacesOf(context))
+    for (const database of store.commands.hasAbsentMembers ? databases : [])
+      forEachKey(store, database, markOf(database), (key) => store.checkDeletion(key));
   for (const { store, strings } of keyspacesOf(context))
     for (const database of databases) {
       forEachKey(store, database, markOf(database), (key) => {

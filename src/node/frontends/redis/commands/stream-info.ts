@@ -188,7 +188,7 @@ function writeFull(reply: ReplyWriter, stream: Stream, limit: number): void {
 function beginStreamInfo(reply: ReplyWriter, stream: Stream, furtherPairs: number): StreamEntry | undefined {
   const { last, deleted, removed } = stream.history();
   const size = stream.size();
-  const [first] = stream.after(FIRST_ID, 1);
+  const [first] = stream.listRange(0, 1).toArray();
   const nodes = Math.ceil(size / ENTRIES_PER_NODE);
   reply.map(7 + furtherPairs);
   reply.fields({
