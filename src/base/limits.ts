@@ -318,3 +318,6 @@ export const MAX_TOTAL_ROWS: number = 20_000;
 export const MAX_TOTAL_FIGURES: number = 32;
 export const MAX_TOTAL_GROUPINGS: number = 3;
 export const MAX_TOTAL_STEPS: number = 2016;
+
+/** After a failover, a client names keys of this total length that its node lacks. Beyond it, all keys count as such. */
+export const MAX_UNRECEIVED_CHARACTERS = 131_072;

@@ -49,6 +49,8 @@ export type WithId<Options> = Options & { readonly id: WriteId };
 /** `repeats` is set for the retry of a refused write that another node may have executed: its number. */
 export interface SendOptions extends KeyWriteOptions {
   readonly repeats?: number | undefined;
+  /** The keys of a transaction. */
+  readonly keys?: readonly string[] | undefined;
   readonly timeoutMs?: number | undefined;
   readonly failFast?: boolean | undefined;
 }

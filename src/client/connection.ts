@@ -9,7 +9,8 @@
  *   3. The node sends a welcome or an error. The session reports that by calling `welcomed` or `refused`.
  *
  * If a node with a much lower latency answers (nearer-node.ts), the session *moves* there between two calls. It leaves
- * its node only after a *probe* has shown that the nearer node accepts the access token, and has the same data.
+ * its node only after a *probe* has shown that the nearer node accepts the access token, and has the same data. It
+ * also moves if only another node can confirm its `durable` writes (confirming-node.ts).
  */
 import { clearTimeout, setTimeout } from './real-time.js';
 import { MerganserError } from '../base/error.js';
@@ -18,9 +19,10 @@ import { maskedAddress } from '../base/masked-address.js';
 import { readNodeMessage, type Welcome } from '../protocol/answer.js';
 import { backoffMs } from './backoff.js';
 import type { Settings } from './connect-options.js';
+import { ConfirmingNode } from './confirming-node.js';
 import { Dial } from './dial.js';
 import { Heartbeat } from './heartbeat.js';
-import { NearerNode } from './nearer-node.js';
+import { type MovingConnection, NearerNode } from './nearer-node.js';
 import type { Session } from './session.js';
 import type { Socket } from './socket.js';
 import { watchPageCache } from './page-cache.js';
@@ -88,6 +90,8 @@ export class Connection {
   readonly #events: ConnectionEvents;
   readonly #heartbeat: Heartbeat;
   #nearer: NearerNode | undefined;
+  #confirming: ConfirmingNode | undefined;
+  #lacksRegions = false;
   #state: State = 'new';
   /** The search for a node, during the state `dialling`. */
   #dial: Dial | undefined;
@@ -176,6 +180,7 @@ export class Connection {
     clearTimeout(this.#retryTimer);
     clearTimeout(this.#roomTimer);
     this.#nearer?.stop();
+    this.#confirming?.stop();
     this.#heartbeat.stop();
     this.#dial?.stop();
     this.#socket?.close();
@@ -197,6 +202,7 @@ export class Connection {
     this.#tokenProblem = undefined;
     this.#urlBeforeMove = undefined;
     this.#seekNearer();
+    this.#seekConfirming();
     this.#events.connected(this.#url, welcome, missing);
   }
 
@@ -240,17 +246,38 @@ export class Connection {
 
   /** Starts the searches for a nearer node. */
   #seekNearer(): void {
-    this.#nearer ??= new NearerNode(this.#urls, this.#settings, this.#session, {
-      token: () => this.#events.token(),
-      // Check the state, because `stop` keeps `#socket`.
-      socket: () => (this.#state === 'accepted' ? this.#socket : undefined),
-      moveTo: (url, socket) => {
-        this.#urlBeforeMove = this.#url;
-        this.#useSocket(url, socket);
-      },
-    });
+    this.#nearer ??= new NearerNode(this.#urls, this.#settings, this.#session, this.#moving);
     this.#nearer.start(this.#url);
   }
+
+  /** Called when a node reports the regions that it cannot reach, which it also does just before its welcome. */
+  noteUnreachable(regions: readonly string[]): void {
+    this.#lacksRegions = regions.length > 0;
+    this.#seekConfirming();
+  }
+
+  #seekConfirming(): void {
+    this.#confirming?.stop();
+    if (!this.#lacksRegions || this.#state !== 'accepted') return;
+    this.#confirming ??= new ConfirmingNode(this.#urls, this.#settings, this.#session, this.#moving);
+    this.#confirming.start(this.#url);
+  }
+
+  readonly #moving: MovingConnection = {
+    token: () => this.#events.token(),
+    // Check the state, because `stop` keeps `#socket`.
+    socket: () => (this.#state === 'accepted' ? this.#socket : undefined),
+    moveTo: (url, socket) => {
+      this.#nearer?.stop();
+      this.#confirming?.stop();
+      // Ignore the events of the old socket, so that closing it does not trigger a reconnect.
+      this.#socket?.ignore();
+      this.#socket?.close();
+      this.#session.detach();
+      this.#urlBeforeMove = this.#url;
+      this.#useSocket(url, socket);
+    },
+  };
 
   /** Requests the access token from the application, and sends HELLO if the socket is still in use by then. */
   async #attach(socket: Socket): Promise<void> {
@@ -306,6 +333,7 @@ export class Connection {
   #onClosed(reason: string, isSuspended?: boolean): void {
     this.#heartbeat.stop();
     this.#nearer?.stop();
+    this.#confirming?.stop();
     this.#socket = undefined;
     this.#session.detach();
     const urlBeforeMove = this.#urlBeforeMove;

@@ -477,6 +477,7 @@ export class Database extends KeyWrites {
   }
 
   #setUnreachable(regions: readonly string[]): void {
+    this.#connection.noteUnreachable(regions);
     if (isSame(regions, this.#unreachable)) return;
     this.#unreachable = Object.freeze(regions);
     this.#emitter.emit('unreachable', { regions });

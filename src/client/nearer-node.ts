@@ -25,11 +25,12 @@ const MAX_FACTOR = 40;
 /** How long each probe of a nearer node may take, including the wait for the calls in flight. */
 const MOVE_TIMEOUT_MS = 1_000;
 
-interface MovingConnection {
+export interface MovingConnection {
   /** The access token for a HELLO. */
   token(): Promise<string | undefined>;
   /** The socket on which a node has accepted the session, if there is one. */
   socket(): Socket | undefined;
+  /** Leaves the present node for one that has answered a probe on this socket. */
   moveTo(url: string, socket: Socket): void;
 }
 
@@ -140,13 +141,7 @@ export class NearerNode {
     const isCurrent = (): boolean => oldSocket !== undefined && this.#connection.socket() === oldSocket;
     const token = this.#connection.token();
     const probe = (pausesSession: boolean): Promise<void> => this.#probe(socket, token, pausesSession);
-    if ((await isReadyForMove(probe, isCurrent)) && isCurrent()) {
-      // Ignore the events of the old socket, so that closing it does not trigger a reconnect.
-      oldSocket?.ignore();
-      oldSocket?.close();
-      this.#session.detach();
-      return this.#connection.moveTo(url, socket);
-    }
+    if ((await isReadyForMove(probe, isCurrent)) && isCurrent()) return this.#connection.moveTo(url, socket);
     // The move has failed, so the session stays at its node.
     socket.abandon();
     if (!isCurrent()) return;

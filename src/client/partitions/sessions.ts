@@ -290,6 +290,10 @@ export class Sessions implements SessionOwner {
     return joinTokens(tokens.flatMap((token, partition) => (token ? [[partition, token] as const] : [])));
   }
 
+  takeAwaitedRegions(): number {
+    return Math.max(0, ...this.#sessions.map((one) => one?.session.takeAwaitedRegions() ?? 0));
+  }
+
   unpause(): void {
     if (!this.isPaused) return;
     this.isPaused = false;

@@ -100,6 +100,7 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
       return;
     case Op.store.snapshot:
     case Op.store.closeSnapshot:
+    case Op.store.unreceived:
     case Op.store.token:
     case Op.store.waitFor:
     case Op.store.fresh:

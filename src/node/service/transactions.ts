@@ -180,6 +180,7 @@ class Transaction {
       const isUpdate = operation.code === Op.store.updateDocument;
       if (isUpdate && this.#ifMissing === 'refuse' && store.type(target.name) === undefined)
         throw new MerganserError('NOT_FOUND', `the document ${describeValue(target.key)} does not exist`);
+      if (isUpdate && isOuter) store.ids.order.checkReceived(target.name);
       const result = beginWrite(store, target, operation, perform);
       const outcome = isSteps(result) ? finish(result as Steps<unknown>) : result;
       if (outcome === false && isUpdate) store.ids.order.noteMissedUpdate();

@@ -58,6 +58,7 @@ export class SessionOrder {
   #places = 0;
   /** Places with a record that stands for further assignments too. */
   readonly #recorded = new Set<string>();
+  #unreceived: Set<string> | 'all' | undefined;
 
   constructor(access: Access, order: WriteOrder, session: string) {
     this.#access = access;
@@ -69,8 +70,26 @@ export class SessionOrder {
     return this.#doubtDot !== undefined;
   }
 
+  /** The client has written these keys at its former node, and this one lacks those writes. Undefined for any key. */
+  noteUnreceived(keys: readonly string[] | undefined): void {
+    this.#unreceived = keys === undefined ? 'all' : new Set(keys);
+  }
+
+  /** Whether a key that is missing here may only be on its way from the client's former node. */
+  readonly mayLack = (key: string): boolean => {
+    const keys = this.#unreceived;
+    if (keys === undefined || (this.#doubtDot ?? 0) <= this.#order.stableDot()) return false;
+    return keys === 'all' || keys.has(key);
+  };
+
+  /** Call it when the client deletes a key that is missing here. Returns whether it is known to have written it. */
+  noteDeletionOfMissing(key: string): boolean {
+    return this.mayLack(key) && this.#unreceived instanceof Set && this.#unreceived.delete(key);
+  }
+
   /** Call it when the client comes from another process. */
   noteMove(): void {
+    this.#unreceived = undefined;
     this.#hasMoved = true;
     this.#nextWrite = 0;
   }
@@ -99,6 +118,7 @@ export class SessionOrder {
     }
     this.#lastHadId = hasId;
     this.#order.isInDoubt = this.isInDoubt;
+    this.#order.mayLack = this.mayLack;
     this.#dotBeforeWrite = this.#dot;
     if (this.#first !== 0) return;
     this.#order.beginSpan();
@@ -110,6 +130,7 @@ export class SessionOrder {
   /** Call it at the end of a turn, and at a refusal. @param last the last write that was executed */
   endSpan(last: number): void {
     this.#order.isInDoubt = false;
+    this.#order.mayLack = undefined;
     const [first, from] = [this.#first, this.#from];
     this.#first = 0;
     if (first !== 0) this.#order.endSpan();
@@ -155,7 +176,8 @@ export class SessionOrder {
       this.#overwrites.push(this.#order.overwriteOf(this.#lastWrite, false, [], this.#dot));
     this.#lastWrite = 0;
     this.#recordOverwrites();
-    if (this.#doubtDot !== undefined && this.#doubtDot <= this.#order.stableDot()) this.#doubtDot = undefined;
+    if (this.#doubtDot !== undefined && this.#doubtDot <= this.#order.stableDot())
+      this.#doubtDot = this.#unreceived = undefined;
     return this.#trail.bytes;
   }
 

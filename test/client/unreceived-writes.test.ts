@@ -1,0 +1,64 @@
+/** After a failover, the new node may lack the client's latest writes. */
+import { expect, it } from 'vitest';
+import { RecentKeys } from '../../src/client/recent-keys.js';
+import { twoRegions } from '../node/frontends/redis/regions.js';
+import { urlOf } from '../node/nodes.js';
+import { aClientAt, Wire } from './wire.js';
+
+const CALL = { queue: 'sales', state: 'ringing' };
+const MISSING = { code: 'WRITES_MISSING', mayBeDone: false };
+
+async function afterFailover() {
+  const { us, eu, link, synchronised } = await twoRegions();
+  const wire = await Wire.to(urlOf(us));
+  const db = await aClientAt(wire.url, urlOf(eu), { recheck: Infinity, timeout: 60_000 });
+  const calls = db.collection('calls');
+  await calls.set('ended', CALL);
+  await calls.delete('ended');
+  await synchronised();
+  link.cut();
+  await Promise.all([calls.set('a', CALL), db.transaction((tx) => tx.collection('calls').set('b', CALL))]);
+  const connected = new Promise((resolve) => db.on('connected', resolve));
+  wire.refusing = true;
+  wire.cut();
+  await connected;
+  return { db, calls, us, eu, link, synchronised };
+}
+
+it('a change of a key that has not arrived throws, and only that', async () => {
+  const { db, calls, link, synchronised } = await afterFailover();
+  for (const id of ['a', 'b']) await expect(calls.update(id, { state: 'up' })).rejects.toMatchObject(MISSING);
+  await expect(calls.update('a', { state: 'up' }, { id: 'answer' })).rejects.toMatchObject(MISSING);
+  await expect(db.transaction(() => void calls.update('a', { state: 'up' }))).rejects.toMatchObject(MISSING);
+  await expect(db.expire('calls:a', '1h')).rejects.toMatchObject(MISSING);
+  for (const id of ['ended', 'unknown']) expect(await calls.update(id, { state: 'up' })).toBe(false);
+
+  link.heal();
+  await synchronised();
+  expect(await calls.get('a')).toEqual(CALL);
+  expect(await calls.update('a', { state: 'up' })).toBe(true);
+});
+
+it('its deletion succeeds, and takes effect when it arrives', async () => {
+  const { calls, us, link } = await afterFailover();
+  expect([await calls.delete('a'), await calls.delete('a')]).toEqual([true, false]);
+  expect(await calls.update('a', { state: 'up' })).toBe(false);
+  link.heal();
+  await expect.poll(() => us.store.collection('calls').keys()).toEqual(['b']);
+});
+
+it('once the writes have arrived, a missing document is missing', async () => {
+  const { calls, us, link } = await afterFailover();
+  await expect(calls.update('a', { state: 'up' })).rejects.toMatchObject(MISSING);
+  us.store.delete('calls:a');
+  link.heal();
+  await expect.poll(() => calls.update('a', { state: 'up' }).catch(({ code }) => code)).toBe(false);
+});
+
+it('a client that has written more than it remembers names no keys', () => {
+  const keys = new RecentKeys();
+  for (let write = 1; write <= 10_000; write++) keys.note(write, write % 2 ? `k${write}` : [`k${write}`, 'shared']);
+  expect(keys.between(9997, 10_000)).toEqual(['k9998', 'shared', 'k9999', 'k10000']);
+  expect(keys.between(1808, 1809)).toEqual(['k1809']);
+  expect(keys.between(1807, 1809)).toBeUndefined();
+});
