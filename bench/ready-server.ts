@@ -16,7 +16,7 @@ interface ReadyServer {
 
 /** The arguments of Node.js that start a node. */
 export function nodeWords(port: number): string[] {
-  return [PROGRAM, 'start', '--listen', `127.0.0.1:${port}`];
+  return [PROGRAM, 'start', '--listen', `127.0.0.1:${port}`, '--data', 'none'];
 }
 
 /** Starts Node.js with the arguments for a free port, and ends it after `measure`. */

@@ -98,8 +98,30 @@ try {
 
   const join = `ws://127.0.0.1:${await regions.portTo(US_PORT)}`;
   const objects = ['--objects', `s3://shared?endpoint=${behind.endpoint}`];
-  const us = ['start', '--region', 'us', '--listen', `127.0.0.1:${US_PORT}`, '--join', 'none', ...objects];
-  const eu = ['start', '--region', 'eu', '--listen', `127.0.0.1:${EU_PORT}`, '--join', join, ...objects];
+  const us = [
+    'start',
+    '--data',
+    'none',
+    '--region',
+    'us',
+    '--listen',
+    `127.0.0.1:${US_PORT}`,
+    '--join',
+    'none',
+    ...objects,
+  ];
+  const eu = [
+    'start',
+    '--data',
+    'none',
+    '--region',
+    'eu',
+    '--listen',
+    `127.0.0.1:${EU_PORT}`,
+    '--join',
+    join,
+    ...objects,
+  ];
   for (const node of [us, eu]) children.push(await start(process.execPath, [MERGANSER, ...node], 'clients'));
   const nodes = [`http://127.0.0.1:${US_PORT}`, `http://127.0.0.1:${EU_PORT}`];
   for (const node of nodes) while ((await fetch(`${node}/readyz`)).status !== 200);

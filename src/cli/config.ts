@@ -2,10 +2,11 @@
  * `merganser config`: shows the settings that `merganser start` would use with the same flags, and the source of each.
  * Invalid values are errors here as well. Secrets are masked.
  */
+import { withDefaultFolder } from './settings/default-folder.js';
 import {
+  chosenFile,
   collectSettings,
   type Flags,
-  resolveSettings,
   type Setting,
   shownValue,
   warningsAbout,
@@ -13,8 +14,7 @@ import {
 import { table } from './table.js';
 
 export function config(flags: Flags): void {
-  const settings = collectSettings(flags, process.env);
-  resolveSettings(settings); // Throws for an invalid value.
+  const settings = withDefaultFolder(collectSettings(flags, process.env), chosenFile(flags, process.env));
   for (const warning of warningsAbout(settings, process.env)) process.stderr.write(`warning: ${warning}\n`);
   // Shortens `merganser.toml:3 (region)` to `merganser.toml:3`, because the output names the setting anyway.
   const placeOf = (source: string): string => source.replace(/ \(.*\)$/, '');

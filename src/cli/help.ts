@@ -24,7 +24,7 @@ const UNITS: readonly (readonly [placeholder: RegExp, text: string])[] = [
 
 /** The arguments of examples, by the name of the command. */
 const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
-  merganser: ['demo', 'start --data ./data', 'incr visits', 'start --help'],
+  merganser: ['demo', 'start', 'incr visits', 'start --help'],
   start: [
     'start --region us --data ./us --max-memory 2gb',
     'start --region eu --listen 127.0.0.1:7401 --join ws://127.0.0.1:7400',

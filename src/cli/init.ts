@@ -147,7 +147,7 @@ export async function writeNode(
     ...withPortablePaths(folder, settings),
     ...(isPublic && { advertise: settings.advertise ?? [advertisedAddress(listen)] }),
     ...(secret !== undefined && { 'secret-file': [portablePath(folder, secret.path)] }),
-    data: data === NO_DATA_FOLDER ? undefined : [portablePath(folder, data)],
+    data: [data === NO_DATA_FOLDER ? data : portablePath(folder, data)],
   });
   process.stdout.write(`wrote ${written.join(' and ')}\n`);
   if (settings.region === undefined)

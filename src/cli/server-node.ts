@@ -171,7 +171,7 @@ export class ServerNode {
     )
       throw new MerganserError(
         'BAD_ARGUMENT',
-        `no other node could give ${node.name} its data back: link one first, or without --data restart the process`,
+        `no other node could give ${node.name} its data back: link one first, or with --data none restart the process`,
       );
     const sole = status.partitions === undefined ? [] : soleCopiesOf(status.partitions, node.name);
     if (sole.length > 0) {

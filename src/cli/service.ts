@@ -12,6 +12,7 @@ import { settingsFileOf, unitText } from './service-unit.js';
 import { giveToService, prepareFiles, PROGRAM, ROOT_UID, SYSTEM_USER, userNameOf } from './service-user.js';
 import { refuseForeignFolder } from './settings/foreign-folder.js';
 import { refuseSharedFolder } from './settings/other-user.js';
+import { withDefaultFolder } from './settings/default-folder.js';
 import { DEFAULT_FILE, readSettingsFile } from './settings/settings-file.js';
 import { combineSettings, resolveSettings } from './settings/settings.js';
 import { captureOutput, runCommand } from './system-command.js';
@@ -47,7 +48,7 @@ export async function install(
   // Refuse a folder in which a third user could replace the file, and so run a node with the rights of its owner.
   refuseForeignFolder(file, owner);
   // Use only the settings of the file. The empty objects stand for the flags and the environment variables.
-  const { node } = resolveSettings(combineSettings({}, {}, settings));
+  const { node } = resolveSettings(withDefaultFolder(combineSettings({}, {}, settings), file));
   const { listen, redisPort, s3Port, data, objects = [], secretFile, tlsCert, tlsKey, tlsCa, stopMs = 0 } = node;
   const files = defined(secretFile, tlsCert, tlsKey, tlsCa);
   const folders = defined(data, ...backingFolders(objects));

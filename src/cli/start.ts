@@ -14,9 +14,11 @@ import { detachFromReader } from './detach-output.js';
 import { processLog } from './process-log.js';
 import { ProgressLine } from './progress-line.js';
 import { ServerNode } from './server-node.js';
+import { explainDefaultFolder, withDefaultFolder } from './settings/default-folder.js';
 import { refuseOtherUser } from './settings/other-user.js';
 import {
   changedSettings,
+  chosenFile,
   collectSettings,
   type Flags,
   resolveSettings,
@@ -34,10 +36,11 @@ import type { StorageStatus } from '../node/storage/storage-status.js';
 const LONG_START_MS = 500;
 
 export async function start(flags: Flags): Promise<void> {
-  const collected = collectSettings(flags, process.env);
+  const given = collectSettings(flags, process.env);
   // Refuse a merganser.toml that another user owns. `merganser service install` transfers the file to the service's
   // user, so the error suggests starting the service instead.
-  refuseOtherUser(collected, 'start its service with merganser restart');
+  refuseOtherUser(given, 'start its service with merganser restart');
+  const collected = withDefaultFolder(given, chosenFile(flags, process.env));
   const settings = resolveSettings(collected);
   const progress = new ProgressLine(process.stdout);
   // The progress line is a status line on the terminal. Erase it before each log entry, so that the two do not mix.
@@ -57,7 +60,9 @@ export async function start(flags: Flags): Promise<void> {
     log,
     () => server.reload(),
   );
-  const node = await server.start();
+  const node = await server.start().catch((error: unknown) => {
+    throw explainDefaultFolder(error, collected);
+  });
   // Log the non-default settings for auditing, except on a terminal, where the operator has just entered them.
   if (!process.stdout.isTTY)
     log.info({ audit: 'start', settings: changedSettings(collected) }, 'started with settings');

@@ -23,7 +23,8 @@ export interface Running {
 
 /** Starts the command and waits until it has printed the addresses of all pages. */
 export async function running(argv: readonly string[], pages: number): Promise<Running> {
-  const child = spawn(process.execPath, [COMMAND, ...argv], { stdio: ['ignore', 'pipe', 'pipe'] });
+  const env = { ...process.env, MERGANSER_DATA: 'none' };
+  const child = spawn(process.execPath, [COMMAND, ...argv], { stdio: ['ignore', 'pipe', 'pipe'], env });
   const exited = new Promise<void>((resolve) => child.once('exit', () => resolve()));
   const urls = await new Promise<string[]>((resolve, reject) => {
     let said = '';

@@ -9,7 +9,7 @@ it('a server whose name is taken ends, and its refusal leaves the status once a 
   const options = { region: 'eu', node: 'eu-1', join: [urlOf(us)] };
   const old = await aNode(options);
   const { code, out, err } = await run(
-    `start --listen 127.0.0.1:0 --region eu --node eu-1 --join ${urlOf(us)}`.split(' '),
+    `start --data none --listen 127.0.0.1:0 --region eu --node eu-1 --join ${urlOf(us)}`.split(' '),
   );
   expect([code, out + err]).toEqual([1, expect.stringMatching(/another process runs as eu-1.*This process ends/)]);
   expect(us.status().problems.join()).toContain('DUPLICATE_NODE');
@@ -24,7 +24,7 @@ it('a misnamed server does not get the name while its owner restarts', async () 
   const us = await aNode({ region: 'us' });
   const options = { region: 'eu', node: 'eu-1', join: [urlOf(us)], data: await testFolder() };
   const owner = await aNode(options);
-  const misnamed = `start --listen 127.0.0.1:0 --region eu --node eu-1 --join ${urlOf(us)}`.split(' ');
+  const misnamed = `start --data none --listen 127.0.0.1:0 --region eu --node eu-1 --join ${urlOf(us)}`.split(' ');
   expect((await run(misnamed)).code).toBe(1);
 
   await owner.close();

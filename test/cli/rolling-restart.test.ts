@@ -23,7 +23,18 @@ class Server {
     // Starting a process can take long on a busy machine.
     this.#flags = { region: name, listen: `127.0.0.1:${port}`, stopTimeout: '60000' };
     const { listen, stopTimeout } = this.#flags;
-    this.#args = ['start', '--region', name, '--listen', listen, ...join, '--stop-timeout', stopTimeout];
+    this.#args = [
+      'start',
+      '--data',
+      'none',
+      '--region',
+      name,
+      '--listen',
+      listen,
+      ...join,
+      '--stop-timeout',
+      stopTimeout,
+    ];
     atTheEnd(() => void this.#child?.kill('SIGKILL'));
   }
 

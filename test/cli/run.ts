@@ -65,9 +65,10 @@ export interface Server {
   readonly log: () => string;
 }
 
-/** Starts a server on a free port, with further variables in its environment. */
+/** Starts a server on a free port, with further variables in its environment. By default, it has no data folder. */
 export async function aServerWith(env: Record<string, string>, ...args: readonly string[]): Promise<Server> {
-  const child = spawn(process.execPath, [COMMAND, 'start', '--listen', '127.0.0.1:0', ...args], {
+  const data = args.includes('--config') ? [] : ['--data', 'none'];
+  const child = spawn(process.execPath, [COMMAND, 'start', '--listen', '127.0.0.1:0', ...data, ...args], {
     env: { ...process.env, NO_COLOR: '1', ...env },
   });
   atTheEnd(() => void child.kill('SIGKILL'));

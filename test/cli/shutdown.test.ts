@@ -24,7 +24,7 @@ interface Server {
 /** A server whose output goes through pipes. */
 async function aServer(...args: readonly string[]): Promise<Server> {
   const port = await freePort(new Set());
-  const child = spawn(process.execPath, [COMMAND, 'start', '--listen', `127.0.0.1:${port}`, ...args]);
+  const child = spawn(process.execPath, [COMMAND, 'start', '--data', 'none', '--listen', `127.0.0.1:${port}`, ...args]);
   return started(child, port);
 }
 
@@ -76,7 +76,7 @@ describe('a server', { timeout: 120_000 }, () => {
     const log = openSync(path, 'w');
     atTheEnd(() => closeSync(log));
     const port = await freePort(new Set());
-    const start = [COMMAND, 'start', '--listen', `127.0.0.1:${port}`, ...flags];
+    const start = [COMMAND, 'start', '--data', 'none', '--listen', `127.0.0.1:${port}`, ...flags];
     const server = await started(spawn(process.execPath, start, { stdio: ['ignore', log, log] }), port);
     // Writes further lines to the log.
     await (await aNode({ region: 'eu', join: [server.url] })).close();
@@ -92,7 +92,17 @@ describe('a server', { timeout: 120_000 }, () => {
   it('logs a rejected promise without a handler, and keeps running', async () => {
     const port = await freePort(new Set());
     const fault = `data:text/javascript,process.on('SIGUSR2', () => Promise.reject(new Error('no handler')))`;
-    const start = ['--import', fault, COMMAND, 'start', '--listen', `127.0.0.1:${port}`, '--json-logs'];
+    const start = [
+      '--import',
+      fault,
+      COMMAND,
+      'start',
+      '--data',
+      'none',
+      '--listen',
+      `127.0.0.1:${port}`,
+      '--json-logs',
+    ];
     const child = spawn(process.execPath, start);
     let log = '';
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (text: Buffer) => (log += String(text)));
@@ -109,7 +119,7 @@ describe('a server', { timeout: 120_000 }, () => {
     execFileSync('mkfifo', [join(folder, 'silent')]);
     const port = await freePort(new Set());
     const fault = `data:text/javascript,import { open } from 'node:fs/promises'; open('silent')`;
-    const start = ['--import', fault, COMMAND, 'start', '--listen', `127.0.0.1:${port}`];
+    const start = ['--import', fault, COMMAND, 'start', '--data', 'none', '--listen', `127.0.0.1:${port}`];
     const { child } = await started(spawn(process.execPath, start, { cwd: folder }), port);
     // A second signal shortens the wait.
     await vi.waitUntil(() => !child.kill('SIGTERM'));
@@ -131,7 +141,17 @@ describe('a server', { timeout: 120_000 }, () => {
   it('keeps files for itself when more clients connect to its ports than it may open files', async () => {
     const port = await freePort(new Set());
     const redisPort = await freePort(new Set([port]));
-    const start = [process.execPath, COMMAND, 'start', '--listen', `127.0.0.1:${port}`, '--redis-port', `${redisPort}`];
+    const start = [
+      process.execPath,
+      COMMAND,
+      'start',
+      '--data',
+      'none',
+      '--listen',
+      `127.0.0.1:${port}`,
+      '--redis-port',
+      `${redisPort}`,
+    ];
     const server = await started(spawn('sh', ['-c', 'ulimit -n 150; exec "$0" "$@"', ...start]), port);
     const db = await connect(server.url);
     atTheEnd(() => db.close());
@@ -173,7 +193,7 @@ describe('a server', { timeout: 120_000 }, () => {
     first.child.kill('SIGTERM');
     await vi.waitFor(async () => expect(await (await fetch(`${first.url}/readyz`)).text()).toMatch(/^stopping/));
     const { host } = new URL(first.url);
-    const second = spawn(process.execPath, [COMMAND, 'start', '--listen', host, '--node', 'us']);
+    const second = spawn(process.execPath, [COMMAND, 'start', '--data', 'none', '--listen', host, '--node', 'us']);
     atTheEnd(() => void second.kill('SIGKILL'));
     let log = '';
     second.stderr.setEncoding('utf8').on('data', (text: string) => (log += text));
@@ -191,7 +211,7 @@ describe('a server', { timeout: 120_000 }, () => {
     ['npx', 'SIGKILL', ['merganser']],
   ] as const)('ends when the %s that started it is stopped with %s', async (tool, signal, args) => {
     const port = await freePort(new Set());
-    const flags = ['start', '--listen', `127.0.0.1:${port}`];
+    const flags = ['start', '--data', 'none', '--listen', `127.0.0.1:${port}`];
     const server = await started(inSession(tool, [...args, ...flags], await aProject(LOAD)), port);
     server.child.kill(signal);
     await vi.waitFor(async () => expect(await isAlive(server.url)).toBe(false));
@@ -201,7 +221,7 @@ describe('a server', { timeout: 120_000 }, () => {
     const project = await aProject(`process.once('SIGUSR2', () => ${LOAD});
       require('node:net').createServer().listen(0, '127.0.0.1'); // Keeps the process running.
       console.log(process.pid);`);
-    const npx = inSession('npx', ['merganser', 'start', '--listen', '127.0.0.1:0'], project);
+    const npx = inSession('npx', ['merganser', 'start', '--data', 'none', '--listen', '127.0.0.1:0'], project);
     const log = outputOf(npx.stderr);
     const pid = Number(await once(npx.stdout, 'data'));
     npx.kill(signal);

@@ -87,6 +87,8 @@ export interface ServerOption {
 
 /** `--data none` keeps the data in memory only. */
 export const NO_DATA_FOLDER = 'none';
+/** The folder that has the default data folders, one for each node (default-folder.ts). */
+export const DEFAULT_DATA_PARENT = 'merganser-data';
 
 export const SERVER_OPTIONS: readonly ServerOption[] = [
   {
@@ -102,7 +104,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     value: '<name>',
     help: 'name of the node, unique in the cluster and the same after a restart',
     details:
-      'With `--data`, a node keeps the name that its folder has. Containers get a new host name each time they are created: without `--data`, give them a `--node` or a `--hostname`',
+      'Without this option, a node keeps the name that its data folder has. Containers get a new host name each time they are created: with `--data none`, give them a `--node` or a `--hostname`',
     withoutValue: '<region>-<host>-<port>',
     read: ([name]) => ({ node: checkName(name) }),
   },
@@ -232,15 +234,15 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     name: 'data',
     value: '<dir>',
     isPath: true,
-    help: 'keep the data on disk, in a folder that only this node uses; none keeps it in memory only',
-    details: 'See [durability.md](../operate/durability.md)',
-    withoutValue: 'in memory only',
+    help: 'the folder for the data, which only this node may use; none keeps the data in memory only',
+    details: 'See [durability.md](../operate/durability.md#data-on-disk)',
+    withoutValue: `${DEFAULT_DATA_PARENT}/<node>`,
     read: ([data]) => (data === NO_DATA_FOLDER ? {} : { data }),
   },
   {
     name: 'fsync',
     value: '<when>',
-    help: 'with --data, when written data is flushed to the disk: always, 1s or off',
+    help: 'when written data is flushed to the disk: always, 1s or off',
     defaultText: DEFAULT_FSYNC,
     read: ([when]) => ({ fsync: oneOf(when, FSYNC_POLICIES) }),
   },
@@ -255,13 +257,13 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
   {
     name: 'spill',
     value: '<store>',
-    help: 'with --data, where values go while memory is short: file, or lmdb (needs npm install lmdb)',
+    help: 'where values go while memory is short: file, or lmdb (needs npm install lmdb)',
     defaultText: DEFAULT_SPILL,
     read: ([store]) => ({ spill: oneOf(store, SPILL_KINDS) }),
   },
   {
     name: 'accept-damage',
-    help: 'with --data, start from a damaged or lost journal, even if no other node has the missing writes',
+    help: 'start from a damaged or lost journal, even if no other node has the missing writes',
     details: 'See [durability.md](../operate/durability.md#data-on-disk)',
     defaultText: 'false',
     read: ([text]) => ({ acceptDamage: isOn(text) }),
@@ -344,7 +346,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
   },
   {
     name: 'repartition',
-    help: 'with --data, split a folder that has fewer partitions, or none; it cannot be undone',
+    help: 'split a folder that has fewer partitions, or none; it cannot be undone',
     details: 'See [partitions.md](../operate/partitions.md#split-a-running-cluster)',
     defaultText: 'false',
     read: ([text]) => (isOn(text) ? { repartition: true } : {}),
@@ -411,7 +413,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
   {
     name: 'objects-disk',
     value: '<bytes>',
-    help: 'the most disk space for objects in the folder of --data, like 100gb',
+    help: 'the most disk space for objects in the data folder, like 100gb',
     withoutValue: 'unlimited',
     read: ([amount]) => ({ objectsDisk: bytesIn(amount, 'an amount of disk space; it looks like 100gb') }),
   },

@@ -50,7 +50,7 @@ export interface Setting {
 }
 
 const VARIABLE_PREFIX = 'MERGANSER_';
-const DEFAULT_SOURCE = 'default';
+export const DEFAULT_SOURCE: string = 'default';
 /** Replaces the value of a secret. */
 const MASK = '(hidden)';
 /** The option that selects the file. The file itself cannot contain it. */
@@ -77,14 +77,19 @@ export function readSettings(flags: Flags, environment: Environment): Settings {
 /** Returns the setting of every option, without checking the values. Errors: BAD_CONFIG for unknown names. */
 export function collectSettings(flags: Flags, environment: Environment): Setting[] {
   checkVariables(environment);
-  const path = flags[FILE_OPTION] ?? environment[variable(FILE_OPTION)];
-  if (path !== undefined && path !== '')
-    return combineSettings(flags, environment, readSettingsFile(String(path)).settings);
+  const path = chosenFile(flags, environment);
+  if (path !== undefined) return combineSettings(flags, environment, readSettingsFile(path).settings);
   if (!existsSync(DEFAULT_FILE)) return combineSettings(flags, environment, new Map());
   // The user has not chosen this file explicitly, so record its owner for the checks in other-user.ts.
   const { settings, owner } = readSettingsFile(DEFAULT_FILE);
   const owned = new Map([...settings].map(([name, setting]) => [name, { ...setting, owner }]));
   return combineSettings(flags, environment, owned);
+}
+
+/** The settings file that the user has named, if any. */
+export function chosenFile(flags: Flags, environment: Environment): string | undefined {
+  const path = flags[FILE_OPTION] ?? environment[variable(FILE_OPTION)];
+  return path === undefined || path === '' ? undefined : String(path);
 }
 
 /** Returns the settings that the flags define, by name. Errors: BAD_CONFIG for wrong values. */

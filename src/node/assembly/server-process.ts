@@ -33,7 +33,7 @@ export interface ServerProcessOptions {
   readonly cluster: string;
   /** Addresses of the other regions. */
   readonly join: readonly string[];
-  /** Further arguments of `merganser start`. */
+  /** Further arguments of `merganser start`. Unless they name a data folder, the node has none. */
   readonly flags?: readonly string[];
   /** Options of Node.js itself. */
   readonly nodeFlags?: readonly string[];
@@ -70,7 +70,8 @@ export class ServerProcess {
     this.#region = region;
     this.#url = `http://${address}`;
     this.#events = events;
-    const argv = [...nodeFlags, ...routingFlags(options), program, 'start', ...identity, ...addresses, ...flags];
+    const settings = [...identity, ...addresses, '--data', 'none', ...flags];
+    const argv = [...nodeFlags, ...routingFlags(options), program, 'start', ...settings];
     const child = spawn(process.execPath, argv, spawnOptions);
     this.#child = child;
     for (const stream of [child.stdout, child.stderr])

@@ -140,7 +140,7 @@ export class ClusterAdmin {
     if (opponent !== undefined) {
       const cause = `${own.node} and ${opponent} have evicted each other, so they exchange no data`;
       problems.push(
-        `EVICTED: ${cause}. Restart one of them; without --data, back it up first and restore that afterwards`,
+        `EVICTED: ${cause}. Restart one of them; with --data none, back it up first and restore that afterwards`,
       );
     }
     // `divergence` is set if this node has old writes whose dots a restarted process has reused for other writes.

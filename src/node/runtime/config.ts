@@ -92,10 +92,11 @@ const COMMON_HOSTS: ReadonlySet<string> = new Set(['127.0.0.1', '::1', 'localhos
 /**
  * The name of a node without a configured one: `<region>-<host>-<port>`. It is stable over restarts and differs between
  * hosts. Nodes on one host can listen on the same port at different addresses, so an unusual address becomes part of
- * the name. Examples on the host "db1": `eu-db1-7400`, and `eu-db1-10.0.0.2-7400`.
+ * the name. Examples on the host "db1": `eu-db1-7400`, and `eu-db1-10.0.0.2-7400`. Without a host name: `eu-7400`.
  */
-export function defaultName(region: string, hostName: string, { host, port }: ListenAddress): string {
-  const place = COMMON_HOSTS.has(host) ? hostName : `${hostName}-${host}`;
+export function defaultName(region: string, hostName: string | undefined, { host, port }: ListenAddress): string {
+  const place = [hostName, COMMON_HOSTS.has(host) ? undefined : host].filter((part) => part !== undefined).join('-');
+  if (hostName === undefined && place === '') return `${region}-${port}`;
   const maxPlaceLength = MAX_NAME_BYTES - `${region}--${port}`.length;
   return `${region}-${place.replaceAll(/[^\w.-]/g, '-').slice(0, Math.max(0, maxPlaceLength))}-${port}`;
 }

@@ -25,7 +25,7 @@ import { countForWait, levelOfWait } from '../../../cluster/durability.js';
 import { SAVING } from './saving.js';
 import { coverMovedWrites } from '../relay/session.js';
 
-const NO_FILES = refused('a node with `--data` saves all the time, and `merganser backup` writes a backup');
+const NO_FILES = refused('a node saves all the time, and `merganser backup` writes a backup');
 const NO_REPLICAS = refused(
   '`merganser export redis://HOST` copies the data to Redis, and `merganser backup` to a file',
 );
