@@ -156,7 +156,8 @@ async function waitUntilSaved(parts: Parts, ownRegion: string, isBackground: boo
   if (isBackground || nearest === undefined) parts.driver.wake();
   else parts.driver.hurry(nearest);
   parts.driver.requestSync();
-  await parts.waits.waitUntilSent(isOver, SAVE_TIMEOUT_MS);
+  // The other node may have the writes in its memory only, and be killed together with this one.
+  await Promise.all([parts.waits.waitUntilSent(isOver, SAVE_TIMEOUT_MS), parts.waits.durability.written()]);
   if (isOver()) return isSaved();
   const mayBeDone = true;
   throw new MerganserError(

@@ -717,6 +717,7 @@ export class NodeExit {
     const vv = engine.replica.vv.clone();
     const { members } = replicator.membership;
     await waits.waitUntil(() => !members.membersLacking(vv).some(({ linked }) => linked), LAST_WRITES_MS);
+    await waits.durability.written();
     endpoints.disconnectClients();
   }
 

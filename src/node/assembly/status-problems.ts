@@ -20,13 +20,16 @@ import {
   type NodeStatus,
   type SeedStatus,
 } from '../cluster/status.js';
+import { PATIENCE_MS } from '../storage/answer-gate.js';
 import type { StorageStatus } from '../storage/storage-status.js';
 import { describeMissingRoom } from '../storage/volume.js';
+
+const FROM_MEMORY = 'answers now come from memory';
 
 /** Problems of the data on disk. */
 export function diskProblems(storage: StorageStatus | undefined): string[] {
   if (storage === undefined) return [];
-  const { folder, problem, damage, checkpoint, missingBytes = 0 } = storage;
+  const { folder, problem, damage, checkpoint, missingBytes = 0, answersFromMemory } = storage;
   const problems: string[] = [];
   if (problem !== undefined) {
     // `checkpoint` is the progress, from 0 to 1, of writing all data to the disk again.
@@ -35,8 +38,9 @@ export function diskProblems(storage: StorageStatus | undefined): string[] {
         ? ''
         : `; it accepts data again, and ${Math.floor(100 * checkpoint)} % of all data is there`;
     const cause = `new writes are in memory only, because ${folder} did not accept data: ${problem}`;
-    problems.push(`DISK_FAILED: ${cause}${progress}`);
-  }
+    problems.push(`DISK_FAILED: ${cause}${progress}${answersFromMemory ? `; ${FROM_MEMORY}` : ''}`);
+  } else if (answersFromMemory)
+    problems.push(`TIMEOUT: ${FROM_MEMORY}, because a write has not reached ${folder} within ${PATIENCE_MS} ms`);
   if (missingBytes > 0) problems.push(describeMissingRoom(folder, missingBytes));
   if (damage !== undefined)
     problems.push(`BAD_DATA_FOLDER: ${damage}; check the disk, then restart this node. The file is kept as .damaged`);

@@ -42,6 +42,7 @@ import type { ChannelItem } from '../../sync/partitions/channel-message.js';
 import { IDLE_MS, pauseAfter, StepIntervals, StepPace } from './step-pace.js';
 import { type DriverGroup, type GroupedDriver, SLICE_MS } from './driver-group.js';
 import type { Transport, TransportEvents } from './peers/transport.js';
+import type { AnswerGate } from '../storage/answer-gate.js';
 import type { Journal } from '../storage/journal.js';
 import type { MemberFile } from '../storage/member-file.js';
 import { Housekeeping, type HousekeepingOptions } from './housekeeping.js';
@@ -509,6 +510,15 @@ export class Driver implements TransportEvents, GroupedDriver {
     const journal = this.#journal;
     if (journal === undefined) return undefined;
     return (dot) => journal.synced.get(store.replica.self) >= dot;
+  }
+
+  get answerGate(): AnswerGate | undefined {
+    return this.#journal?.answerGate;
+  }
+
+  requestWrite(dot: number): void {
+    const gate = this.answerGate;
+    if (gate !== undefined && dot > gate.confirmed) gate.wait(() => this.notifySoon(), dot);
   }
 
   /** Makes the disk sync as soon as possible. */

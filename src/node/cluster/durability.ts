@@ -16,6 +16,7 @@
 import { MerganserError } from '../../base/error.js';
 import { MAX_PENDING_ANSWERS } from '../../base/limits.js';
 import { ON_DISK, ON_REPLICA } from '../../protocol/request.js';
+import type { AnswerGate } from '../storage/answer-gate.js';
 
 /** Reports how far the writes of this node have reached other regions and its own disk. */
 export interface Copies {
@@ -33,6 +34,10 @@ export interface Copies {
   readonly hasDiskFailed: boolean;
   /** Whether all of this node's writes up to `dot` are on its disk. Undefined if the node has no data folder. */
   readonly isOnDisk: ((dot: number) => boolean) | undefined;
+  /** Every answer to a write waits for it. Undefined if the node has no data folder. */
+  readonly answerGate?: AnswerGate | undefined;
+  /** Lets `answerDurable` run as soon as the gate has opened for `dot`. */
+  requestWrite?(dot: number): void;
   /** Requests an fsync as soon as possible. */
   requestSync(): void;
   /** Asks the peers not to delay their acknowledgements. */
@@ -51,6 +56,7 @@ export function levelOfWait(count: number): number {
 
 /** Decides whether a write is as durable as requested. `durable` comes from `levelOf` or `levelOfWait`. */
 export function isDurable(copies: Copies, durable: number, dot: number): boolean {
+  if (dot > (copies.answerGate?.confirmed ?? dot)) return false;
   if (durable < 0) return countForWait(copies, dot) >= -durable;
   if (durable === ON_REPLICA) return copies.countLocalCovering(dot) > 0;
   return durable === ON_DISK ? copies.isOnDisk?.(dot) === true : copies.countRegionsCovering(dot) >= durable;
@@ -109,6 +115,11 @@ export class DurabilityQueue {
     return this.#counts.size > 0;
   }
 
+  /** Resolves once the present writes may be answered without `durable`. Undefined if they may be now. */
+  written(): Promise<void> | undefined {
+    return this.copies.answerGate?.written();
+  }
+
   /** The error if `durable` can never be met. */
   refusal(durable: number): MerganserError | undefined {
     return unreachableDurability(durable, this.copies);
@@ -130,7 +141,8 @@ export class DurabilityQueue {
       throw new MerganserError('QUEUE_FULL', `${count} answers already wait for copies`);
     }
     if (durable === ON_DISK) this.copies.requestSync();
-    else this.copies.requestAcks?.();
+    else if (durable !== 0) this.copies.requestAcks?.();
+    if (durable !== ON_DISK) this.copies.requestWrite?.(dot);
     this.#counts.set(waiter, count + 1);
     this.#queues.set(durable, queue);
     queue.push({ dot, waiter, from, to });

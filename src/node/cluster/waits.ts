@@ -164,7 +164,11 @@ export class Waits {
    */
   async retryWithRights<T>(work: () => T, options: AcquireOptions): Promise<T> {
     const { durable = 0 } = options;
-    if (durable === 0) return this.#retry(work, options);
+    if (durable === 0) {
+      const result = await this.#retry(work, options);
+      await this.durability.written();
+      return result;
+    }
     const isCopied = awaitsAnotherNode(this.#reachableLevel(durable));
     const result = await this.#retry(isCopied ? () => this.#store.rights.withDurableUses(work) : work, options);
     await this.waitForCopies(durable, options);

@@ -15,7 +15,7 @@ export const PAUSE_MS: number = 2 * RUN_MS;
 const MIN_CHECKPOINT_RUN_MS = 0.1;
 /** The pause after a group is this multiple of its encoding time, so the journal takes about 5% of the CPU time. */
 const GROUP_PAUSE_FACTOR = 20;
-/** Caps the pause after a group, so that a killed process loses only its last milliseconds of writes. */
+/** Caps the pause after a group, for the changes that no answer waits for, such as those of other nodes. */
 const MAX_GROUP_PAUSE_MS = 25;
 
 export class JournalPace {

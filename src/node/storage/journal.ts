@@ -14,13 +14,14 @@
  *
  *   the node starts             `open` continues the files that recovery.ts has read
  *   data may have changed       `step` begins a run (`#run`) if there is work
+ *   an answer waits             `#writeForAnswers` appends at the end of the turn, also while a run waits for `fsync`
  *   a client waits for disk     `requestSync` begins a run that syncs, without a pause
  *   the node stops              `save` runs until all changes are synced; `close` also closes the files
  *
  * Three version vectors show how far the changes have come. Each is at most the one before:
  *
  *   `writer.top` of a file      encoded (sync/journal/journal-writer.ts)
- *   `written` of a file         appended to the file; survives a crash of the process
+ *   `written` of a file         appended to the file; survives a crash of the process, and may be answered
  *   `synced`                    confirmed by `fsync`; survives a loss of power
  *
  * Changes go to the *current* file. A checkpoint is written in slices beside that file, and replaces it when complete,
@@ -37,15 +38,15 @@
  * Source: the state of `fsync` after an error: Rebello et al., "Can Applications Recover from fsync Failures?", USENIX
  * ATC 2020.
  */
-import { queueMicrotask } from '../runtime/real-time.js';
+import { queueMicrotask, setImmediate } from '../runtime/real-time.js';
 import { MerganserError } from '../../base/error.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica/replica.js';
 import type { DiskPort } from '../../sync/options.js';
 import { background, type BackgroundTask } from '../runtime/background.js';
 import type { Timers } from '../runtime/timers.js';
-import { runAsBackground } from '../runtime/work-clock.js';
 import type { FsyncPolicy } from '../runtime/fsync-policy.js';
+import { AnswerGate } from './answer-gate.js';
 import { JournalFiles, type JournalFilesOptions } from './journal-files.js';
 import { JournalPace, PAUSE_MS } from './journal-pace.js';
 import { ignoreErrors, type OpenJournal } from './open-journal.js';
@@ -87,6 +88,8 @@ export interface JournalStatus {
   readonly checkpoint: number | undefined;
   /** Why new writes are in memory only. */
   readonly problem: string | undefined;
+  /** Set while writes are answered before the operating system has them, because the disk has failed or lags. */
+  readonly answersFromMemory?: true;
   /** Damage that was found when the node started; the changes after the damaged position were not loaded. */
   readonly damage: string | undefined;
   /** The progress of recovery: the fraction of the files that a starting node has read, from 0 to 1. */
@@ -94,6 +97,7 @@ export interface JournalStatus {
 }
 
 export class Journal implements DiskPort {
+  readonly answerGate: AnswerGate;
   readonly #options: JournalOptions;
   readonly #replica: Replica;
   readonly #pace: JournalPace;
@@ -101,6 +105,11 @@ export class Journal implements DiskPort {
   readonly #files: JournalFiles;
   #activeRun: Promise<void> | undefined;
   #activeRunBeganAt = 0;
+  /** The append of `#writeForAnswers` in progress. Never rejects. */
+  #answersWrite: Promise<void> | undefined;
+  #isAnswersWriteScheduled = false;
+  /** The encoding time of those appends since the last run; undefined if there were none. */
+  #answersMs: number | undefined;
   #lastStepAt = 0;
   /** Whether the next run begins without a pause, because a caller waits for a sync. */
   #skipsNextPause = false;
@@ -132,6 +141,14 @@ export class Journal implements DiskPort {
     this.#files = new JournalFiles(recovered, options);
     this.#pace = new JournalPace(options.now);
     this.#minCheckpointBytes = options.checkpointBytes ?? MIN_CHECKPOINT_BYTES;
+    const { replica } = recovered;
+    const gated = {
+      lastDot: () => replica.vv.get(replica.self),
+      writtenDot: () => (this.#files.current?.written ?? this.synced).get(replica.self),
+      hasStopped: () => this.#problem !== undefined || this.#isClosed,
+      requestWrite: () => this.#requestWrite(),
+    };
+    this.answerGate = new AnswerGate(gated, options.timers, options.log);
   }
 
   /** The journal has encoded the removals up to this version vector, so the replica may drop their tombstones. */
@@ -164,6 +181,7 @@ export class Journal implements DiskPort {
       missingBytes: this.#files.missingBytes,
       checkpoint: this.#files.checkpoint?.writer.progress,
       problem: this.#problem ?? this.#hangProblem,
+      ...(this.answerGate.answersFromMemory && !this.#isClosed && { answersFromMemory: true }),
       damage: this.#damage,
       read: 1,
     };
@@ -195,11 +213,39 @@ export class Journal implements DiskPort {
     this.#activeRun = this.#run().finally(() => this.#endRun());
   }
 
+  /** All writes of one turn of the event loop share an append, and so do those that arrive during an append. */
+  #requestWrite(): void {
+    if (this.#isAnswersWriteScheduled || this.#files.current?.isWriting === true) return;
+    this.#isAnswersWriteScheduled = true;
+    setImmediate(this.#writeForAnswers);
+  }
+
+  /** Appends to the current file for the answers that wait. If that is impossible now, the runs release them. */
+  readonly #writeForAnswers = (): void => {
+    this.#isAnswersWriteScheduled = false;
+    const { current, checkpoint, isRoomReserved } = this.#files;
+    if (!this.answerGate.hasWaiters || current?.isWriting === true) return;
+    // A complete checkpoint is about to replace the current file, and would lack what is appended now.
+    const isReplaced = checkpoint?.isComplete === true;
+    if (current === undefined || current.hasFailed || isReplaced || isRoomReserved || this.#cannotEncode)
+      return this.#stepAfter(PAUSE_MS);
+    const endWrite = (tookMs: number): void => {
+      this.#answersWrite = undefined;
+      this.answerGate.release();
+      this.#answersMs = (this.#answersMs ?? 0) + tookMs;
+      // A run must follow, for the sync, the checkpoint and the failure that may be due.
+      this.#stepAfter(PAUSE_MS);
+    };
+    const budgetMs = this.#pace.beginRun(!current.writer.isBusy);
+    this.#answersWrite = current.write(budgetMs, this.#options.now).then(endWrite, () => endWrite(0));
+  };
+
   /** Schedules the next run: at once for a request to sync, and after a pause for unfinished work or new changes. */
   #endRun(): void {
     this.#activeRun = undefined;
     if (this.#hasUnfinishedWork) this.#pace.continueGroup();
-    const mustContinue = this.#skipsNextPause || this.#hasUnfinishedWork || this.#hasUnwrittenChanges;
+    const mustContinue =
+      this.#skipsNextPause || this.#hasUnfinishedWork || this.#hasUnwrittenChanges || this.#answersMs !== undefined;
     if (!mustContinue) return;
     if (this.#cannotEncode) this.#stepAfter(PAUSE_MS);
     else if (this.#skipsNextPause) this.step();
@@ -221,13 +267,14 @@ export class Journal implements DiskPort {
 
   /** Calls `step` after `ms`, unless a call is already scheduled. */
   #stepAfter(ms: number): void {
+    if (this.#cancelStepTimer !== undefined || this.#isClosed) return;
     const step = (): void => {
       this.#cancelStepTimer = undefined;
       this.step();
     };
     // The timer keeps the process alive, so that a program that never closes its node still writes the last changes.
     const keepsAlive = true;
-    this.#cancelStepTimer ??= this.#options.timers.after(ms, step, keepsAlive);
+    this.#cancelStepTimer = this.#options.timers.after(ms, step, keepsAlive);
   }
 
   /** Whether the next run has to continue a checkpoint or a large group. */
@@ -299,6 +346,7 @@ export class Journal implements DiskPort {
   /** Saves all changes and closes the files. Errors: DISK_FAILED. */
   async close(): Promise<void> {
     const isSaved = await this.save();
+    await this.#answersWrite;
     // The end mark lets the next start detect damage anywhere in the synced data.
     if (isSaved) await ignoreErrors(this.#files.current?.markEnd());
     await this.abandon();
@@ -311,6 +359,8 @@ export class Journal implements DiskPort {
     this.#cancelSyncTimer?.();
     this.#cancelStepTimer?.();
     await this.#activeRun;
+    await this.#answersWrite;
+    this.answerGate.release();
     await this.#files.close();
   }
 
@@ -323,7 +373,7 @@ export class Journal implements DiskPort {
     const { current, checkpoint } = this.#files;
     // There is no current file in a new folder, or after a failure of the disk. A checkpoint then creates one.
     const hasCheckpointWork = current === undefined || checkpoint !== undefined;
-    if (hasCheckpointWork) return true;
+    if (hasCheckpointWork || this.#answersMs !== undefined) return true;
     const mustSync = this.#hasOpenSyncRequest && !this.synced.covers(current.written);
     return this.#hasUnwrittenChanges || mustSync || this.#mustCheckFiles;
   }
@@ -350,6 +400,9 @@ export class Journal implements DiskPort {
   /** Appends changes to the current file, and begins or continues a checkpoint if one is due. */
   async #writeFiles(): Promise<void> {
     const files = this.#files;
+    if (this.#answersWrite !== undefined) await this.#answersWrite;
+    const answersMs = this.#answersMs ?? 0;
+    this.#answersMs = undefined;
     const isNewGroup = (files.current ?? files.checkpoint)?.writer.isBusy !== true;
     const budgetMs = this.#pace.beginRun(isNewGroup);
     // After a failure of the disk, no file is open.
@@ -359,7 +412,7 @@ export class Journal implements DiskPort {
     let checkpointBudgetMs = budgetMs;
     if (current !== undefined && !files.isRoomReserved) {
       const changesMs = await this.#append(current, budgetMs);
-      checkpointBudgetMs = this.#pace.budgetOfCheckpoint(changesMs, budgetMs);
+      checkpointBudgetMs = this.#pace.budgetOfCheckpoint(changesMs + answersMs, budgetMs);
     }
     if (files.isShortOfRoom) checkpointBudgetMs = Math.max(checkpointBudgetMs, HURRIED_RUN_MS);
     if (checkpoint !== undefined) await this.#writeCheckpoint(checkpoint, checkpointBudgetMs);
@@ -369,14 +422,8 @@ export class Journal implements DiskPort {
 
   /** Encodes changes for about `budgetMs`, and appends them to the file. Returns the time that encoding took. */
   async #append(file: OpenJournal, budgetMs: number): Promise<number> {
-    const { now } = this.#options;
-    const began = now();
-    // Other background tasks scale their time slices with the foreground load. Encoding must not count as such load.
-    const encoded = runAsBackground(() => file.encode(budgetMs, now));
-    const appended = file.append(encoded);
-    this.#pace.noteEncoded(began);
-    const tookMs = now() - began;
-    await appended;
+    const tookMs = await file.write(budgetMs, this.#options.now, (began) => this.#pace.noteEncoded(began));
+    this.answerGate.release();
     return tookMs;
   }
 
@@ -390,6 +437,7 @@ export class Journal implements DiskPort {
       throw error;
     }
     if (!checkpoint.isComplete) return background.add(this.#checkpointing);
+    await this.#answersWrite;
     await this.#files.adopt(checkpoint);
     this.#noteSynced(checkpoint.written);
   }
@@ -425,6 +473,7 @@ export class Journal implements DiskPort {
       this.#options.log.info({}, 'all data is on disk again');
     }
     this.#problem = undefined;
+    this.answerGate.release();
     this.#options.onSynced();
   }
 
@@ -436,6 +485,8 @@ export class Journal implements DiskPort {
     const cause = isOverQuota(error) ? 'EDQUOT: disk quota exceeded' : error.message;
     this.#problem = cause + (isOutOfRoom(error) ? '; delete keys, or enlarge the volume to three times the data' : '');
     this.#retryAt = now() + RETRY_MS;
+    this.answerGate.release();
+    await this.#answersWrite;
     await this.#files.giveUp();
   }
 }

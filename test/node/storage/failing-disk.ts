@@ -45,6 +45,14 @@ export class FailingDisk implements Disk {
     return disk;
   }
 
+  /** The disk after only the process has ended: it has all that was appended. */
+  afterKill(): FailingDisk {
+    const disk = new FailingDisk(this.#random);
+    for (const [name, { synced, pending }] of this.#names)
+      disk.#names.set(name, { synced: joined([synced, ...pending]), pending: [] });
+    return disk;
+  }
+
   get #freeBytes(): number {
     if (this.capacity === Number.POSITIVE_INFINITY) return this.capacity;
     const parts = [...this.#names.values()].flatMap(({ synced, pending }) => [synced, ...pending]);

@@ -12,13 +12,14 @@
  */
 import type { RequestListener } from 'node:http';
 import { getRequestListener } from '@hono/node-server';
-import { Hono } from 'hono';
+import { Hono, type MiddlewareHandler } from 'hono';
 import type { MerganserError } from '../../../base/error.js';
 import type { ExactDigest } from '../../../store/replica/digests/exact-digest.js';
 import type { NodeLog } from '../../runtime/log.js';
 import { type AdminSource, adminApp, sameOrigin } from './admin.js';
 import { auditRequests } from '../../http/audit.js';
 import { backupApp, type BackupSource } from './backup.js';
+import type { DurabilityQueue } from '../../cluster/durability.js';
 import type { HistoryReport } from '../../cluster/history-report.js';
 import { consoleApp } from './console.js';
 import { consoleRoutes, type ConsoleSource } from './console-routes.js';
@@ -38,6 +39,7 @@ export interface HttpSource extends AdminSource, BackupSource, ConsoleSource, Pr
   /** The memory use, lag and traffic of all nodes during the last hour. */
   history(): HistoryReport;
   metrics(): Promise<Metrics>;
+  readonly durability: Pick<DurabilityQueue, 'written'>;
   /** Describes the REST front end. */
   openApi(release: string): Promise<unknown>;
   /** A checksum of all data. Takes several seconds for large stores. Errors: SHUTTING_DOWN. */
@@ -58,9 +60,17 @@ function webPages(source: Pick<HttpSource, 'openApi'>): Hono {
   });
 }
 
+/** Orders such as the revocation of a token are writes too. */
+function answerWhenWritten({ durability }: Pick<HttpSource, 'durability'>): MiddlewareHandler {
+  return async (c, next) => {
+    await next();
+    if (c.req.method !== 'GET' && c.req.method !== 'HEAD') await durability.written();
+  };
+}
+
 /** The endpoints for administrators and monitoring. Requests for data and for slices of objects bypass this app. */
 export function httpApp(source: HttpSource): Hono {
-  const app = new Hono();
+  const app = new Hono().use(answerWhenWritten(source));
   app.use(
     '/v1/*',
     auditRequests(source.access, source.log, () => source.status().node),
@@ -92,8 +102,10 @@ export function httpApp(source: HttpSource): Hono {
  * The endpoints that need no credentials: accepting an invitation, the console's page, and `/healthz`. That
  * gives no reasons here, because reasons contain names and addresses.
  */
-function publicApp(source: Pick<HttpSource, 'status' | 'reportError' | 'access' | 'log' | 'openApi'>): Hono {
-  const app = new Hono();
+function publicApp(
+  source: Pick<HttpSource, 'status' | 'reportError' | 'access' | 'log' | 'openApi' | 'durability'>,
+): Hono {
+  const app = new Hono().use(answerWhenWritten(source));
   app.route('/v1/join', acceptanceApp(source));
   app.get('/healthz', (c) => {
     const { ready, healthy } = source.status();

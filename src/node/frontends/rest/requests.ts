@@ -418,6 +418,8 @@ export class DataRequests implements Frontend {
         await this.#waitWhileConnected(exchange, 2 * (body?.length ?? 0), (signal) =>
           this.#host.waitForCopies(copies, { timeoutMs: DURABLE_MS, signal }),
         );
+      const written = copies === 0 ? this.#host.service.durability.written() : undefined;
+      if (written !== undefined) await written;
       if (body === undefined) {
         exchange.response.writeHead(status).end();
         return;

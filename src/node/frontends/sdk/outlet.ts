@@ -91,6 +91,8 @@ export class Outlet {
   #unsentFragments: Iterator<Uint8Array, void> | undefined;
   /** The size of the unsent fragments. */
   #unsentFragmentBytes = 0;
+  /** The event of `holdUntil`. */
+  #awaited: Promise<void> | undefined;
   // No request is executed while one of the next three is true.
   /** Set when too many unsent bytes have piled up in the socket. `#onFlushed` clears it. */
   #isFull = false;
@@ -175,6 +177,15 @@ export class Outlet {
     else void until.then(() => this.#turns.add(resume));
   }
 
+  /** Sends nothing until the event. */
+  async holdUntil(event: Promise<void>): Promise<void> {
+    this.#awaited = event;
+    await event;
+    if (this.#awaited !== event) return;
+    this.#awaited = undefined;
+    this.send();
+  }
+
   /** Sends the answers so far if they fill a message. */
   sendIfMany(): void {
     if (this.answers.size >= MESSAGE_BYTES) this.send();
@@ -185,7 +196,7 @@ export class Outlet {
    * full or this turn's quota is used up, and resumes automatically.
    */
   send(): void {
-    while (this.#socket.readyState === this.#socket.OPEN) {
+    while (this.#socket.readyState === this.#socket.OPEN && this.#awaited === undefined) {
       if (this.#unsentFragments !== undefined) {
         if (this.#isFull) return;
         if (this.#fragmentBytesInTurn >= TURN_FRAGMENT_BYTES) {
@@ -250,7 +261,8 @@ export class Outlet {
     // Abandon a partly sent large message; the client ignores the fragments that it has. Discard the later answers too
     // (`take`). They could acknowledge a write whose error or result was in the abandoned message, and the client would
     // miss that outcome. The node sends errors and results again when the client reconnects.
-    if (this.#unsentFragments !== undefined) this.answers.take();
+    if (this.#unsentFragments !== undefined || this.#awaited !== undefined) this.answers.take();
+    this.#awaited = undefined;
     this.#unsentFragments = undefined;
     this.#unsentFragmentBytes = 0;
     this.answers.closingError(error.code, error.message);

@@ -49,6 +49,10 @@ export interface RequestConnection extends DurabilityWaiter {
    * up its time slice (turn-share.ts). Returns whether the next item may be executed now.
    */
   finishItem(): boolean;
+  /** Confirms writes without `durable`, once the journal has them (storage/answer-gate.ts). */
+  confirmWhenWritten(from: number, to: number): void;
+  /** Sends nothing until the journal has all present writes. */
+  holdUntilWritten(): void;
   /** Adds the result of a write to `answers`. A long one is exempt from the budget for connections. */
   deliverResult(number: number, result: Uint8Array): void;
   /** Executes an operation, with pauses in which other clients are served. The next request waits for its end. */

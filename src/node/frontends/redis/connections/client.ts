@@ -143,6 +143,8 @@ export class Client {
 
   /** Whether the present request has changed data. */
   hasWritten = false;
+  /** Whether the present request has run a command that writes, even if it has changed nothing. */
+  hasTriedWrite = false;
   /** Whether EXEC executes the present command. */
   isInExec = false;
   /** Whether a script executes the present command. */

@@ -132,8 +132,7 @@ export class RedisConnection implements ClientConnection, Movable {
   /** Reads and writes `#socket` without the overhead of Node.js streams. */
   readonly #direct: DirectSocket;
   readonly #output: Output;
-  /** Set on the global port. */
-  readonly #held: HeldReplies | undefined;
+  readonly #held: HeldReplies;
   #reader = new RequestReader();
   /** The number of next requests that `lookAhead` has dealt with. */
   #examinedRequests = 0;
@@ -210,12 +209,13 @@ export class RedisConnection implements ClientConnection, Movable {
     this.client.port = session?.port ?? server.primaries.kindOf(socket.localPort);
     if (server.primaries.isRegional || this.client.isGuest || ['global', 'sentinel'].includes(this.client.port))
       this.placement = new Placement(this.#context, this, socket);
-    if (this.client.port === 'global')
-      this.#held = new HeldReplies(this.#context, {
-        write: (bytes) => this.#writeNow(bytes),
-        proceed: () => server.service.turns.add(() => this.#proceedAfterHold()),
-        destroy: () => this.destroy(),
-      });
+    this.#held = new HeldReplies(this.#context, {
+      write: (bytes) => this.#writeNow(bytes),
+      proceed: (wasFull) => {
+        if (wasFull || this.isEnding) server.service.turns.add(() => this.#proceedAfterHold());
+      },
+      destroy: () => this.destroy(),
+    });
     if (!this.client.isGuest) socket.setNoDelay(true).setKeepAlive(true, PROBE_AFTER_MS);
     this.#direct = new DirectSocket(socket, (bytes) => this.#receive(bytes));
     socket.on('drain', () => {
@@ -236,7 +236,7 @@ export class RedisConnection implements ClientConnection, Movable {
   }
 
   get isPaused(): boolean {
-    return this.#isPaused || this.#held?.isHolding === true;
+    return this.#isPaused || this.#held.isHolding;
   }
 
   get nextRequest(): Request | undefined {
@@ -301,7 +301,7 @@ export class RedisConnection implements ClientConnection, Movable {
   }
 
   #unsentBytes(): number {
-    return this.#socket.writableLength + this.#output.collectedBytes + this.#ownMessageBytes + (this.#held?.bytes ?? 0);
+    return this.#socket.writableLength + this.#output.collectedBytes + this.#ownMessageBytes + this.#held.bytes;
   }
 
   /** Gives the client the permissions of a token. If the token is refused, throws and sets `#loginPenaltyMs`. */
@@ -452,7 +452,7 @@ export class RedisConnection implements ClientConnection, Movable {
   /** Ends the sending half of the connection. The client reads its last replies, and then ends the other half. */
   #endSocket(): void {
     this.#output.flush();
-    if (this.#held?.isHolding !== true) this.#socket.end();
+    if (!this.#held.isHolding) this.#socket.end();
     // Keep reading, to notice when the client closes its half. `#receive` drops the bytes.
     this.#socket.resume();
     this.#destroyAfter(ENDING_MS);
@@ -497,7 +497,7 @@ export class RedisConnection implements ClientConnection, Movable {
 
   /** Whether the end of a pause would not let the connection continue. */
   #isStalled(): boolean {
-    if (this.#held?.isFull === true) return true;
+    if (this.#held.isFull) return true;
     return this.#isOutputFull || this.isEnding || this.#blocked !== undefined || this.placement?.isHeld === true;
   }
 
@@ -508,7 +508,7 @@ export class RedisConnection implements ClientConnection, Movable {
   #isFinished(): boolean {
     const isBlocked = this.#blocked !== undefined || this.#wasBlocked || this.#isHeldByOperator;
     const mayHaveRequestsLeft =
-      this.#isPaused || this.#isOutputFull || this.#held?.isFull === true || this.placement?.isHeld === true;
+      this.#isPaused || this.#isOutputFull || this.#held.isFull || this.placement?.isHeld === true;
     return this.#hasInputEnded && (isBlocked || !mayHaveRequestsLeft);
   }
 
@@ -579,7 +579,8 @@ export class RedisConnection implements ClientConnection, Movable {
     server.tracking.flush();
     // Messages can be left if an error has ended the loop.
     this.#sendOwnMessages();
-    const isGrouped = !this.#mustWait() && this.#host.outputs.shouldGroup(this.client.id, replies.size, began, ended);
+    const mayGroup = !this.#mustWait() && !this.#held.isHolding;
+    const isGrouped = mayGroup && this.#host.outputs.shouldGroup(this.client.id, replies.size, began, ended);
     if (isGrouped) this.#output.sendInGroup(replies.take());
     else this.#sendReplies();
     if (this.#socket.destroyed) this.#cleanUpIfDone();
@@ -612,10 +613,10 @@ export class RedisConnection implements ClientConnection, Movable {
     const sizeBefore = replies.size;
     if (modeBefore === 'skip') client.replyMode = 'on';
     if (--this.#examinedRequests < 0) this.#lookAhead();
-    client.hasWritten = false;
+    client.hasWritten = client.hasTriedWrite = false;
     const outcome = execute(this.#context, this.#reader.request, isRepeated);
     if (outcome === NOT_READY) return this.#repeatLater(modeBefore);
-    this.#held?.noteCommand(client.hasWritten);
+    this.#held.noteCommand(client.hasWritten, client.hasWritten || client.hasTriedWrite);
     const isSilent = isReplySuppressed(client, modeBefore);
     if (isSilent) replies.truncate(sizeBefore);
     if (replies.size - sizeBefore >= LONG_ANSWER_BYTES) {
@@ -741,7 +742,7 @@ export class RedisConnection implements ClientConnection, Movable {
       replies.respVersion = this.client.respVersion;
       giveUp?.();
       if (giveUp === undefined && !attempt(this.#context, command)) return false;
-      this.#held?.noteCommand(/* mayHaveWritten */ giveUp === undefined);
+      this.#held.noteCommand(/* mayHaveWritten */ giveUp === undefined);
       const reply = replies.take();
       if (!isSilent) this.#output.send(reply);
       if (reply.length >= LONG_ANSWER_BYTES) this.#exemptUnsent();
@@ -836,7 +837,7 @@ export class RedisConnection implements ClientConnection, Movable {
   #exemptUnsent(): void {
     const socket = this.#socket;
     this.#host.server.connectionMemory.deliveries.add(socket, () =>
-      socket.destroyed ? 0 : socket.writableLength + (this.#held?.bytes ?? 0),
+      socket.destroyed ? 0 : socket.writableLength + this.#held.bytes,
     );
   }
 
@@ -845,7 +846,7 @@ export class RedisConnection implements ClientConnection, Movable {
    * be reused, because they were sent or dropped.
    */
   #write(bytes: Buffer): boolean {
-    return (this.#held !== undefined && this.isReachable && this.#held.tryToHold(bytes)) || this.#writeNow(bytes);
+    return (this.#held.isHolding && this.isReachable && this.#held.tryToHold(bytes)) || this.#writeNow(bytes);
   }
 
   #writeNow(bytes: Buffer): boolean {

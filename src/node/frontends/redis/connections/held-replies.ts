@@ -1,17 +1,32 @@
 /**
- * Holds the output of a connection to the global port until a majority of regions has the writes that it may reveal
- * (primary/quorum.ts). The commands go on meanwhile, so a pipeline waits for one round trip.
+ * Holds the output of a connection until the journal has its writes (storage/answer-gate.ts). On the global port, it
+ * also waits until a majority of regions has the writes that it may reveal (primary/quorum.ts). The commands go on
+ * meanwhile, so a pipeline waits only once.
  */
-import type { Quorum } from '../../../primary/quorum.js';
 import type { Context } from '../execution/command.js';
 
 /** A connection with more held output executes no further commands. */
 const MAX_HELD_BYTES = 1 << 20;
 
+/** The journal or the quorum of one store. */
+interface Confirmer {
+  /** It has the writes of this node up to this one. */
+  readonly confirmed: number;
+  /** Calls `waiter` once, at the latest when `confirmed` has reached `dot` or can rise no more. */
+  wait(waiter: (hasFailed?: boolean) => void, dot: number): void;
+}
+
+/** A write, with the output that follows it. */
+interface Entry {
+  readonly confirmer: Confirmer;
+  dot: number;
+  readonly output: Buffer[];
+}
+
 interface Outlet {
   write(bytes: Buffer): void;
   /** Some output has left. */
-  proceed(): void;
+  proceed(wasFull: boolean): void;
   /** The outcome of the held commands is unknown, which a client learns only from the end of its connection. */
   destroy(): void;
 }
@@ -20,8 +35,9 @@ export class HeldReplies {
   bytes = 0;
   readonly #context: Context;
   readonly #outlet: Outlet;
-  /** Each write, with the output that follows it. */
-  readonly #queue: { readonly quorum: Quorum; dot: number; readonly output: Buffer[] }[] = [];
+  readonly #queue: Entry[] = [];
+  /** Those that will call `#release`. */
+  readonly #awaited = new Set<Confirmer>();
 
   constructor(context: Context, outlet: Outlet) {
     this.#context = context;
@@ -36,21 +52,44 @@ export class HeldReplies {
     return this.bytes > MAX_HELD_BYTES;
   }
 
-  /** Call it after each command, before its reply is sent. */
-  noteCommand(mayHaveWritten: boolean): void {
-    const { client, keyspace, route, server } = this.#context;
-    if (server.primaries.global !== 'here') return;
-    const isForAllPartitions = route !== undefined && client.lastCommand.startsWith('flush');
-    for (const { store } of isForAllPartitions ? route.used() : [keyspace]) {
-      const quorum = server.primaries.quorumOf(store);
-      if (quorum === undefined) continue;
-      if (mayHaveWritten || isForAllPartitions) quorum.lastWrite = store.dot;
-      if (quorum.lastWrite <= quorum.confirmed) continue;
-      const last = this.#queue.at(-1);
-      if (last?.quorum === quorum && last.output.length === 0) last.dot = quorum.lastWrite;
-      else this.#queue.push({ quorum, dot: quorum.lastWrite, output: [] });
-      if (last === undefined) quorum.wait(this.#release);
-    }
+  /**
+   * Call it after each command, before its reply is sent.
+   * @param isWrite also true for a write that has changed nothing, because an equal one may still be on its way
+   */
+  noteCommand(mayHaveWritten: boolean, isWrite: boolean = mayHaveWritten): void {
+    const { client, keyspace, route } = this.#context;
+    if (route === undefined || !client.lastCommand.startsWith('flush')) this.#note(keyspace, mayHaveWritten, isWrite);
+    else for (const used of route.used()) this.#note(used, true, true);
+  }
+
+  #note({ store, service }: Context['keyspace'], mayHaveWritten: boolean, isWrite: boolean): void {
+    const { client, server } = this.#context;
+    const gate = isWrite ? service.durability.copies.answerGate : undefined;
+    if (gate !== undefined) this.#hold(gate, store.dot);
+    if (client.port !== 'global' || server.primaries.global !== 'here') return;
+    const quorum = server.primaries.quorumOf(store);
+    if (quorum === undefined) return;
+    if (mayHaveWritten) quorum.lastWrite = store.dot;
+    this.#hold(quorum, quorum.lastWrite);
+  }
+
+  #hold(confirmer: Confirmer, dot: number): void {
+    if (dot <= confirmer.confirmed) return;
+    const last = this.#queue.at(-1);
+    if (last?.confirmer === confirmer && last.output.length === 0) last.dot = dot;
+    else this.#queue.push({ confirmer, dot, output: [] });
+    this.#await(confirmer, dot);
+  }
+
+  /** The journals of several partitions are awaited at the same time. */
+  #await(confirmer: Confirmer, dot: number): void {
+    if (this.#awaited.has(confirmer)) return;
+    this.#awaited.add(confirmer);
+    confirmer.wait((hasFailed) => {
+      this.#awaited.delete(confirmer);
+      if (hasFailed === true) this.#outlet.destroy();
+      else this.#release();
+    }, dot);
   }
 
   /** Keeps a copy of the bytes if they must wait. */
@@ -62,15 +101,17 @@ export class HeldReplies {
     return true;
   }
 
-  readonly #release = (hasFailed: boolean): void => {
-    if (hasFailed) return this.#outlet.destroy();
-    const open = this.#queue.findIndex(({ quorum, dot }) => dot > quorum.confirmed);
+  #release(): void {
+    const { isFull } = this;
+    const open = this.#queue.findIndex(({ confirmer, dot }) => dot > confirmer.confirmed);
     const released = this.#queue.splice(0, open === -1 ? this.#queue.length : open);
-    for (const bytes of released.flatMap(({ output }) => output)) {
-      this.bytes -= bytes.length;
-      this.#outlet.write(bytes);
-    }
-    this.#queue[0]?.quorum.wait(this.#release);
-    if (released.length > 0) this.#outlet.proceed();
-  };
+    for (const { output } of released)
+      for (const bytes of output) {
+        this.bytes -= bytes.length;
+        this.#outlet.write(bytes);
+      }
+    const [next] = this.#queue;
+    if (next !== undefined) this.#await(next.confirmer, next.dot);
+    if (released.length > 0) this.#outlet.proceed(isFull);
+  }
 }
