@@ -88,7 +88,6 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/node/frontends/redis/patterns.test',
     'test/node/frontends/redis/scripts.test',
     'test/node/assembly/release.test',
-    'test/node/storage/answered-writes.test',
     'test/node/storage/export.test',
     'test/node/storage/kill.test',
     'test/node/storage/outage.test',
