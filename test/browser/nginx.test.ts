@@ -9,7 +9,7 @@ const siteOf = async (node) =>
   `http://127.0.0.1:${await nginxBefore(urlOf(node), 'default_type text/html; return 200 page;')}`;
 
 it('keys and queries pass the nginx of the manual unchanged', async () => {
-  const node = await aNode();
+  const node = await aNode({ insecure: true });
   const site = await siteOf(node);
   const keys = ['user/8', 'a//b', 'a/../b', '100% é+?#', '%2F'];
   for (const key of keys) {
@@ -21,7 +21,7 @@ it('keys and queries pass the nginx of the manual unchanged', async () => {
 });
 
 it('a large body passes it', async () => {
-  const node = await aNode();
+  const node = await aNode({ insecure: true });
   const value = 'x'.repeat(3e6);
   const { status } = await fetch(`${await siteOf(node)}/db/v1/registers/r`, {
     method: 'PUT',

@@ -638,7 +638,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
   },
   {
     name: 'insecure',
-    help: 'without a secret, let everyone on the network read and change all data',
+    help: 'without a secret, let everyone on the network or behind a proxy read and change all data',
     defaultText: 'false',
     read: ([text]) => ({ insecure: isOn(text) }),
   },

@@ -13,7 +13,8 @@
  *
  * While the node serves, the credentials of a request decide which endpoints it reaches (endpoint-access.ts).
  *
- * Requests to host names that are not those of the node are refused (hosts.ts).
+ * Requests to host names that are not those of the node are refused, as are those through a proxy while the node has
+ * no secret (hosts.ts).
  */
 import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
 import { type AddressInfo, createServer, type Server as TcpServer, type Socket } from 'node:net';
@@ -240,6 +241,13 @@ export class Listener {
       return sendProblem(response, 'MALFORMED_MESSAGE', 400, 'the request lacks the header Host');
     }
     const answerS3 = this.#isS3(request) ? this.#handlers?.s3 : undefined;
+    const proxyRefusal = this.#hosts.proxyRefusal(headers);
+    if (proxyRefusal !== undefined && answerS3 !== undefined) {
+      // S3 clients show only the errors of their own format.
+      this.#refusals.note(proxyRefusal);
+      return answerS3(request, response, { bucket: undefined, refusal: proxyRefusal });
+    }
+    if (proxyRefusal !== undefined) return this.#refuseRequest(response, proxyRefusal);
     const bucket = answerS3 && this.#hosts.subdomain(headers.host);
     // S3 clients may name the bucket as a subdomain. `subdomain` has then verified the rest of the host already.
     const hostRefusal = bucket === undefined ? this.#hosts.refusal(headers.host) : undefined;

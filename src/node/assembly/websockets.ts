@@ -124,7 +124,8 @@ export class WebSocketEndpoints {
     const path = new URL(target, 'http://node').pathname;
     // Peers skip the check of the host name, because nodes may dial any name. A web page cannot take this path, because
     // browsers always send an origin.
-    if (path === '/peer' && request.headers.origin === undefined) this.#upgradePeer(request, socket, head, handlers);
+    const mayBePeer = request.headers.origin === undefined && this.#rules.hosts.proxyRefusal(request.headers) === undefined;
+    if (path === '/peer' && mayBePeer) this.#upgradePeer(request, socket, head, handlers);
     else this.#upgradeClient(path, request, socket, head, handlers);
   }
 
@@ -138,7 +139,7 @@ export class WebSocketEndpoints {
   ): void {
     const { origin, host } = request.headers;
     const { hosts, origins, refusals } = this.#rules;
-    const refusal = hosts.refusal(host) ?? origins.refusal(origin, host);
+    const refusal = hosts.proxyRefusal(request.headers) ?? hosts.refusal(host) ?? origins.refusal(origin, host);
     if (refusal !== undefined) refusals.note(refusal);
     const key = documentKey(path);
     // Browsers hide the reason for a refused upgrade from the page. The sockets of clients and editors are therefore

@@ -7,8 +7,12 @@
  * - Malformed hosts, at every node. The URL of a request is built from the host and the path, so a slash in the host
  *   would change the path.
  *
+ * A reverse proxy makes a loopback address public, and can send any `Host`. So a node that relies on listening on
+ * loopback also refuses the requests that a proxy has marked.
+ *
  * The check costs a microsecond for each new name.
  */
+import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 import { MerganserError } from '../../base/error.js';
 import { printable } from '../../base/printable.js';
@@ -21,6 +25,8 @@ export interface HostRules {
    * requires credentials.
    */
   readonly allowHosts?: readonly string[] | undefined;
+  /** Set if the node has no secret, and its operator has not opened it to everyone. */
+  readonly refusesProxies?: boolean;
   /** URLs at which other nodes reach this one. */
   readonly advertise?: readonly string[] | undefined;
 }
@@ -47,17 +53,28 @@ export class Hosts {
   readonly #isLocal: boolean;
   /** The configured names of this node: its listen address, its advertised hosts, and `allowHosts`. */
   readonly #allowed: ReadonlySet<string>;
+  readonly #refusesProxies: boolean;
   /** Caches the last accepted `Host` header, because most requests send the same one. */
   #lastAccepted: string | undefined;
   /** Caches the last argument and result of `subdomain`. */
   #lastSubdomain: { readonly host?: string | undefined; readonly subdomain?: string | undefined } = {};
 
-  constructor(listening: ListenAddress, { allowHosts = [], advertise = [] }: HostRules) {
+  constructor(listening: ListenAddress, { allowHosts = [], advertise = [], refusesProxies = false }: HostRules) {
+    this.#refusesProxies = refusesProxies;
     this.#isLocal = isLoopback(listening.host);
     const own = WILDCARD_HOSTS.has(listening.host) ? [] : [hostName(urlHost(listening))];
     const advertised = advertise.map((url) => (URL.canParse(url) ? new URL(url).hostname : undefined));
     const names = [...own, ...advertised, ...allowHosts.map((host) => (host === '*' ? host : hostName(host)))];
     this.#allowed = new Set(names.filter((name) => name !== undefined));
+  }
+
+  /** Returns the error for a request that has come through a proxy, if this node must refuse those. */
+  proxyRefusal(headers: IncomingHttpHeaders): MerganserError | undefined {
+    if (!this.#refusesProxies || (headers.forwarded ?? headers['x-forwarded-for']) === undefined) return undefined;
+    return new MerganserError(
+      'HOST_REFUSED',
+      'requests through a proxy are refused, because the node has no secret and every visitor could read and delete all data; start it with --secret-file, or for development with --insecure',
+    );
   }
 
   /**
