@@ -224,7 +224,8 @@ async function openListener(
   credentials: Credentials,
 ): Promise<Listener> {
   const { Listener } = await import('./assembly/listener.js');
-  if (credentials.secret === undefined) return Listener.open(address, { ...options, credentials, refusesProxies: options.insecure !== true });
+  if (credentials.secret === undefined)
+    return Listener.open(address, { ...options, credentials, refusesProxies: options.insecure !== true });
   const maxConnections = connectionLimit(options.maxMemory, credentials.certificates?.isRequired === true).count;
   // A node with a secret accepts every Host header. Only a node without one needs the defence against DNS rebinding
   // (http/hosts.ts).

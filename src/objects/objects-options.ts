@@ -48,6 +48,10 @@ export interface ObjectsOptions {
   readonly recordFailed: (error: unknown) => void;
   /** Receives the changes that could not be written to a backing store. Called at most once a second per queue. */
   readonly uploadFailed?: (bucket: string, key: string, error: MerganserError) => void;
+  /** Called when a backing store begins to reject this node's writes for good. */
+  readonly writesRefused?: (bucket: string, error: MerganserError) => void;
+  /** Whether a request with this mark comes from a node of this cluster. */
+  readonly isOwnRequest?: (mark: string) => boolean;
   /** Receives the documents of a data folder whose unsaved changes have given way to newer objects. */
   readonly changeDropped?: (key: string) => void;
   /**

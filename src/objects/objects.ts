@@ -207,6 +207,7 @@ export class Objects implements ObjectStore {
       caughtUp: options.caughtUp,
       trackDelivery: options.trackDelivery,
       uploadFailed,
+      writesRefused: options.writesRefused ?? (() => undefined),
       orderUnprotected,
       maxRequests: Math.max(MIN_BACKING_REQUESTS, (options.maxBackingRequests ?? Infinity) / bucketCount),
       maxKnown: Math.ceil(options.maxCached / bucketCount),
@@ -458,7 +459,7 @@ export class Objects implements ObjectStore {
     const collections = [...this.#allCollections];
     const storeProblem = [
       ...collections.map((one) => one.storeProblem),
-      ...[...this.#backed.values()].map(({ cache }) => cache.problem),
+      ...[...this.#backed.values()].map(({ cache, problem }) => cache.problem ?? problem),
     ].find(Boolean);
     const queues = [...this.#backed, ...collections.flatMap((one) => [...one.queues])];
     return {
@@ -472,6 +473,10 @@ export class Objects implements ObjectStore {
       // No peer can read from a node without an address, so its failure to make copies is not worth reporting.
       ...(failure !== undefined && this.#cluster.hasAddress(this.#cluster.self) && { copyProblem: failure.message }),
     };
+  }
+
+  isOwnRequest(mark: string): boolean {
+    return this.#options.isOwnRequest?.(mark) === true;
   }
 
   #isBackedAnywhere(bucket: string): boolean {

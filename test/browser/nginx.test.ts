@@ -31,7 +31,7 @@ it('a large body passes it', async () => {
 });
 
 it('the EventSource of the manual continues behind it after the node was away, while other requests fail', async () => {
-  const options = { listen: `127.0.0.1:${await freePort(new Set())}`, stopMs: 0, returnMs: 0 };
+  const options = { listen: `127.0.0.1:${await freePort(new Set())}`, stopMs: 0, returnMs: 0, insecure: true };
   const node = await aNode(options);
   node.store.increment('views');
   const site = await siteOf(node);

@@ -324,7 +324,12 @@ it('a change of one document of a query draws only its own row again', async () 
 });
 
 it('a page without HTTPS connects through the nginx of the manual, and its hooks report errors and the connection', async () => {
-  const guarded = await createNode({ listen: '127.0.0.1:0', region: 'south', allowHosts: ['app.example'] });
+  const guarded = await createNode({
+    listen: '127.0.0.1:0',
+    region: 'south',
+    allowHosts: ['app.example'],
+    insecure: true,
+  });
   guarded.store.counter('calls').increment(7);
   guarded.store.set('wrong').add('text');
   const page = await pageWith(`

@@ -489,9 +489,12 @@ describe('a bucket in front of an S3 that misbehaves', () => {
     const objects = await backed({ memoryBytes: 2000 });
     // MinIO keeps the description of `a` in a file with this name.
     await storeElsewhere('a', bytesOf(1));
+    const refusal = holdNext(proxy, 'PUT');
     await put(objects, 'a/xl.meta', bytesOf(1000));
-    await vi.waitUntil(() => objects.status.uploads[bucket]!.problem);
     await put(objects, 'c', bytesOf(1000, 2));
+    (await refusal)();
+    await vi.waitUntil(() => objects.status.uploads[bucket]!.problem);
+    await expect(put(objects, 'd', bytesOf(0))).rejects.toMatchObject({ code: 'BACKING_STORE_FAILED' });
     await vi.waitFor(() => expect(objects.status.uploads[bucket]!.blocking).toEqual({ key: 'a/xl.meta', held: 1 }));
     for (const hours of [0, 2]) await objects.maintain(hours * 3_600_000);
     expect(await read(objects, 'a/xl.meta')).toEqual(bytesOf(1000));

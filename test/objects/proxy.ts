@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 /** A proxy in front of an S3 server, which counts requests and causes errors. */
 export interface Proxy {
   readonly endpoint: string;
-  /** The methods and paths of all requests. */
+  /** The methods and paths of all requests, except the test with which a node starts. */
   readonly requests: string[];
   /** Changes the bytes of an answer. `undefined` cuts the connection. */
   change: (chunk: Buffer, position: number) => Buffer | undefined;
@@ -41,7 +41,8 @@ export async function startProxy(target: string): Promise<Proxy> {
 
   function forward(incoming: IncomingMessage, response: ServerResponse): void {
     const { method, url = '', headers } = incoming;
-    proxy.requests.push(`${method} ${url.split('?')[0]}`);
+    const isStartTest = url.includes('/merganser-write-test-');
+    if (!isStartTest) proxy.requests.push(`${method} ${url.split('?')[0]}`);
     const isWrite = method !== 'GET' && method !== 'HEAD';
     const status = proxy.refusesWrites && isWrite ? 503 : proxy.status;
     if (status !== undefined) {
@@ -52,7 +53,7 @@ export async function startProxy(target: string): Promise<Proxy> {
     // With the headers of the client, because the signature covers them.
     const outgoing = request(new URL(url, target), { method, headers }, (answer) => void passOn(answer));
     const passOn = async (answer: IncomingMessage): Promise<void> => {
-      await proxy.head(answer.headers, incoming);
+      if (!isStartTest) await proxy.head(answer.headers, incoming);
       response.writeHead(answer.statusCode!, answer.headers);
       let position = 0;
       answer.on('data', (chunk: Buffer) => {

@@ -45,9 +45,11 @@ const PLACES_OF_CREDENTIALS =
 type Settings = Readonly<Partial<Record<string, string>>>;
 type Credentials = S3Options['credentials'];
 /** `backing` reads and writes the store. `place` returns a text that identifies the store's location. */
-type OpenedStore = Pick<BackedBucketOptions, 'bucket' | 'backing' | 'place'> & Preparation;
+type OpenedStore = Pick<BackedBucketOptions, 'bucket' | 'backing' | 'place' | 'markRequests'> & Preparation;
 
 interface Preparation {
+  /** The server of a store in S3, for the log. */
+  readonly endpoint?: string;
   /** Checks or creates the store's folder. Runs only after all URLs have been validated. Errors: BAD_CONFIG. */
   readonly prepare?: () => Promise<void>;
 }
@@ -67,6 +69,8 @@ export async function openBackingStores(options: NodeOptions): Promise<BackedBuc
     if (buckets.has(bucket)) throw addressError(addresses[i] as string, `the bucket ${bucket} already has another one`);
     buckets.add(bucket);
   }
+  for (const { bucket, endpoint } of stores)
+    if (endpoint !== undefined) options.log?.info({ bucket, endpoint }, 'the backing store of a bucket is in S3');
   await Promise.all(stores.map(async ({ prepare }) => prepare?.()));
   return stores;
 }
@@ -151,8 +155,17 @@ async function openS3(address: string, url: URL, options: Omit<S3Options, 'bucke
   if (url.pathname.length > 1) throw addressError(address, 'it names a whole bucket, without a path');
   const bucket = parseOrBadConfig(address, () => checkBucket(url.host));
   const { S3Backing } = await import('../../objects/backing/s3.js');
-  const server = options.endpoint ?? process.env['AWS_ENDPOINT_URL_S3'] ?? process.env['AWS_ENDPOINT_URL'] ?? 'AWS';
-  return { bucket, backing: new S3Backing({ bucket, ...options }), place: () => `${server} ${bucket}` };
+  const variable = ['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'].find((name) => process.env[name] !== undefined);
+  const server = options.endpoint ?? (variable === undefined ? 'AWS' : (process.env[variable] as string));
+  const source = options.endpoint === undefined && variable !== undefined ? ` (from ${variable})` : '';
+  const backing = new S3Backing({ bucket, ...options });
+  return {
+    bucket,
+    backing,
+    endpoint: maskedAddress(server) + source,
+    place: () => `${server} ${bucket}`,
+    markRequests: (mark) => void (backing.sender = mark),
+  };
 }
 
 async function openFolder(address: string): Promise<OpenedStore> {

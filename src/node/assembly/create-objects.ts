@@ -17,6 +17,7 @@ import type { Endpoints } from './endpoints.js';
 import type { InternalErrors } from '../runtime/internal-errors.js';
 import { backingRequestLimit } from '../memory/budgets.js';
 import type { ResolvedOptions } from './node-options.js';
+import { isMarkOfMember, markOf } from './own-requests.js';
 import type { OpenedStorage } from './object-storage.js';
 import type { CopyHost } from './partition-ports.js';
 import type { Readiness } from '../cluster/readiness.js';
@@ -64,6 +65,7 @@ export function createObjects(parts: Parts, options: ResolvedOptions, storage: O
   });
   // `freshWait.wait` waits until this node has all writes that the reachable members have now, or until a timeout.
   const freshWait = new SharedFreshWait({ catchUp: (wait) => parts.waits.catchUp(wait) });
+  for (const { markRequests } of storage.backed) markRequests?.(() => markOf(parts.replicator.membership.own));
   return new Objects(
     {
       store: parts.engine,
@@ -92,6 +94,9 @@ export function createObjects(parts: Parts, options: ResolvedOptions, storage: O
       recordFailed: (error) => parts.internalErrors.reportTask(error),
       uploadFailed: (bucket, key, { code, message }) =>
         log.warn({ bucket, key, code, cause: message }, 'a change is not in its backing store; the node tries again'),
+      writesRefused: (bucket, { code, message }) =>
+        log.error({ bucket, code, cause: message }, 'a backing store rejects writes, so the node refuses uploads'),
+      isOwnRequest: (mark) => isMarkOfMember(mark, parts.replicator.membership),
       changeDropped: (key) =>
         log.warn(
           { key },

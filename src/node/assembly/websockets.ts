@@ -124,7 +124,8 @@ export class WebSocketEndpoints {
     const path = new URL(target, 'http://node').pathname;
     // Peers skip the check of the host name, because nodes may dial any name. A web page cannot take this path, because
     // browsers always send an origin.
-    const mayBePeer = request.headers.origin === undefined && this.#rules.hosts.proxyRefusal(request.headers) === undefined;
+    const mayBePeer =
+      request.headers.origin === undefined && this.#rules.hosts.proxyRefusal(request.headers) === undefined;
     if (path === '/peer' && mayBePeer) this.#upgradePeer(request, socket, head, handlers);
     else this.#upgradeClient(path, request, socket, head, handlers);
   }

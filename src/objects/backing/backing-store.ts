@@ -92,6 +92,8 @@ export interface BackingStore {
   readonly hasStorageOptions?: boolean;
   /** Copies an object, with new headers and no condition. Returns its ETag; undefined if the source is out of reach. */
   copy?(key: string, source: BackedSource, write: BackedWrite, keepsTags: boolean): Promise<string | undefined>;
+  /** Throws the error with which the store would refuse a write, and changes nothing. A node calls it at its start. */
+  testWrite?(signal: AbortSignal): Promise<void>;
   /** Throws BAD_KEY for a key that the store never accepts, so that the cluster does not acknowledge such a write. */
   checkKey?(key: string): void;
   /**

@@ -1,6 +1,9 @@
 /** Converts the errors of backing stores into a `MerganserError` with the code BACKING_STORE_FAILED. */
 import { MerganserError } from '../../base/error.js';
 
+/** The header by which a cluster recognises its own requests to a backing store, and refuses them. */
+export const SENDER_HEADER = 'merganser-sender';
+
 /**
  * The metadata of one object cannot be read: the object is damaged, or the node lacks its encryption key or the
  * permission.

@@ -5,6 +5,7 @@
  * An HTTP status alone proves nothing, because a proxy can answer in place of the server. So each answer must also have
  * the headers or XML elements that S3 sends with it. In error messages, "it" is the server.
  */
+import { hash, randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { HttpsProxyAgent } from 'https-proxy-agent';
 import {
@@ -51,7 +52,7 @@ import type {
   BackedUploads,
   NumberedPart,
 } from './backing-store.js';
-import { StoreRefusal, UnreadableObjectError } from './failure.js';
+import { SENDER_HEADER, StoreRefusal, UnreadableObjectError } from './failure.js';
 import {
   conditionOf,
   encodedWord,
@@ -112,6 +113,9 @@ const MAX_PART_BYTES = 5 * 2 ** 30;
 /** The S3 errors for an object that the node may not read, or that is encrypted with a customer's key (SSE-C). */
 const UNREADABLE = new Set(['AccessDenied', 'InvalidArgument', 'InvalidRequest']);
 
+/** The answers to `testWrite` from servers that would accept a proper write. */
+const FAILURES_OF_TEST = new Set(['PreconditionFailed', 'NoSuchKey', 'BadDigest', 'InvalidDigest', 'NotImplemented']);
+
 /** The parameters that name an object. Here and below, names in upper case are those of the SDK. */
 interface Target {
   readonly Bucket: string;
@@ -142,6 +146,8 @@ export class S3Backing implements BackingStore {
   #bucketSeenAt = -Infinity;
   readonly #conditionalWrites = new InOrder();
   readonly hasStorageOptions = true;
+  /** Returns the value of SENDER_HEADER. */
+  sender: (() => string) | undefined;
 
   readonly uploads: BackedUploads = {
     begin: async (key, headers, abortSignal) => {
@@ -231,6 +237,7 @@ export class S3Backing implements BackingStore {
         async (args) => {
           // Forbid compression. The header is added after signing, because proxies change it.
           Object.assign((args.request as HttpExchange).headers, AS_STORED);
+          if (this.sender !== undefined) (args.request as HttpExchange).headers[SENDER_HEADER] = this.sender();
           let result = await next(args).catch((error: S3ServiceException) => {
             this.#noteAnswer(error.$response?.headers, error.name === 'NoSuchKey');
             throw error;
@@ -292,6 +299,23 @@ export class S3Backing implements BackingStore {
         },
       { step: 'build' },
     );
+  }
+
+  /**
+   * Sends a write that must fail twice over, by its condition and by its checksum. A server checks the permission
+   * first, so either of these failures shows that the node may write.
+   */
+  async testWrite(abortSignal: AbortSignal): Promise<void> {
+    const key = `merganser-write-test-${randomUUID()}`;
+    const doomed = { IfMatch: quoted(['0'.repeat(32)]), Body: 'test', ContentMD5: hash('md5', 'other', 'base64') };
+    try {
+      await this.#client.send(new PutObjectCommand({ ...this.#target(key), ...doomed }), { abortSignal });
+    } catch (error) {
+      if (FAILURES_OF_TEST.has((error as Error).name)) return;
+      throw error;
+    }
+    // The server has ignored both.
+    await this.delete(key, abortSignal).catch(() => undefined);
   }
 
   /** Errors: BAD_KEY for a path that names the bucket itself, or that some servers would resolve to another object. */

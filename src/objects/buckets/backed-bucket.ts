@@ -21,6 +21,7 @@
  *   no disk and no other node has the record                    `uploadAndWait`, after step 1
  *   no disk and no other node has the bytes                     `writeDirectly`, without a change record
  *   the write has a condition, or the store may refuse it       `writeDirectly`
+ *   the store rejects this node's writes (write-permission.ts)  `writeDirectly`, `checkDeletion`
  *   the bytes bypass the cache, or are copied in the store      `sendDirectly`
  *
  * Invariant: a change record is deleted only when the store has the change or a later one, or an operator discards it.
@@ -54,6 +55,7 @@ import { within } from '../../system/within.js';
 import { withoutTimestamp, withTimestamp, WriteOrder, type OrderedChange, type Stored } from './write-order.js';
 import { WorkQueue } from '../../system/work-queue.js';
 import { Backpressure } from './backpressure.js';
+import { WritePermission } from './write-permission.js';
 import { ChangeOrder } from './change-order.js';
 import { ReplacedChanges } from './replaced-changes.js';
 import { isNamedBlob } from '../blobs/named-blobs.js';
@@ -98,6 +100,8 @@ export interface BackedBucketOptions extends BackedCacheOptions {
   readonly backlogMs?: number;
   /** The address at which this node reaches the store, if it is known. */
   readonly place?: () => string | undefined;
+  /** Lets the requests to the store carry a mark of this node. */
+  readonly markRequests?: (mark: () => string) => void;
 }
 
 /**
@@ -115,6 +119,7 @@ interface NodeServices extends CacheStorage, TombstoneStorage {
   /** All buckets of this node that have a backing store. */
   readonly buckets: () => Iterable<BackedBucket>;
   releaseUnused(this: void, bucket: string, key: string, blobs: readonly Blob[]): void;
+  writesRefused(this: void, bucket: string, error: MerganserError): void;
   uploadFailed(this: void, bucket: string, key: string, error: MerganserError): void;
   /** Warns that a request goes to the store without the condition that keeps it from overwriting a later change. */
   orderUnprotected(this: void, bucket: string, key: string, cause: string): void;
@@ -129,6 +134,7 @@ export class BackedBucket {
   readonly replaced: ReplacedChanges;
   readonly cache: BackedCache;
   readonly backpressure: Backpressure;
+  readonly permission: WritePermission;
   /** Remembers deletions, to protect them against the late upload of an older write by a disconnected node. */
   readonly tombstones: Tombstones;
   readonly #options: BackedBucketOptions;
@@ -179,6 +185,7 @@ export class BackedBucket {
       (key, error) => node.uploadFailed(bucket, key, error),
     );
     this.backpressure = new Backpressure(this.#queue, options.backlogMs ?? Infinity);
+    this.permission = new WritePermission(backing, (refusal) => node.writesRefused(bucket, refusal));
     // Removes the limit on listeners, because each request to the store adds one.
     setMaxListeners(0, this.#closed.signal);
   }
@@ -187,6 +194,7 @@ export class BackedBucket {
 
   /** Resumes the uploads and registers the cached objects that the node has recovered from its disk. */
   async start(): Promise<void> {
+    void this.permission.test(this.#closed.signal);
     this.noteOldState(this.#node.records.nextTimestamp());
     this.#indexed = this.takeOver();
     await this.#indexed;
@@ -341,6 +349,31 @@ export class BackedBucket {
     // An upload adds a timestamp header, which counts towards the store's limit for metadata. Assume the longest one.
     const sentHeaders = withTimestamp(headers, Number.MAX_SAFE_INTEGER);
     return this.#options.backing.mayRefuse?.(key, sentHeaders, partSizes) === true;
+  }
+
+  /**
+   * While the store rejects writes, a deletion is first made there, so that the client receives its refusal.
+   * Errors: BACKING_STORE_FAILED.
+   */
+  async checkDeletion(key: string): Promise<void> {
+    await this.permission.firstTest;
+    const { refusal } = this.permission;
+    if (refusal === undefined) return;
+    // The deletion must not overtake changes that wait. But it may replace the only one, which may be the refused one.
+    if (this.#queue.waiting === 1 && this.#queue.has(key)) return;
+    if (this.#queue.waiting > 0) throw refusal.withNewStack();
+    await this.backing.delete(key, this.#closed.signal).catch((error: unknown) => {
+      throw toBackingError(error);
+    });
+  }
+
+  /** For the status. */
+  get problem(): string | undefined {
+    const cause = this.permission.refusal?.message;
+    return (
+      cause &&
+      `the store of the bucket ${this.#options.bucket} rejects writes, so none is confirmed ahead of it: ${cause}`
+    );
   }
 
   /**
@@ -534,11 +567,13 @@ export class BackedBucket {
       const stored = await (isSmall(change) ? send() : this.#largeUploads.run(1, upload.signal, send));
       upload.signal.throwIfAborted();
       this.backpressure.noteUpload();
+      if (stored !== undefined || this.#failedChanges.has(key)) this.permission.noteSuccess();
       this.#finishChange(key, change, stored);
       this.#failedChanges.delete(key);
       return change.timestamp === present.timestamp ? undefined : this.#hold(key);
     } catch (error) {
       this.#failedChanges.set(key, change);
+      this.permission.noteFailure(error);
       const wasWithdrawn = upload.signal.aborted && !stopped.aborted;
       if (!wasWithdrawn) throw error;
     } finally {
@@ -778,6 +813,7 @@ export class BackedBucket {
     this.#directWrites.add(running);
     try {
       const backedEtag = await direct.send(write);
+      this.permission.noteSuccess();
       const record = direct.record();
       const stored = record && { ...record, timestamp, backedEtag, checked: Date.now() };
       // Cache nothing after a race with another change: answers arrive in any order, so the winner is unknown here.

@@ -280,11 +280,15 @@ export class ObjectWrites {
     const backed = this.#node.backed.get(bucket);
     const register = this.#node.records.object(bucket, key);
     if (!isDocument && backed?.backpressure.isLate === true) await backed.backpressure.wait();
+    if (!isDocument && backed?.permission.firstTest !== undefined) await backed.permission.firstTest;
     this.#node.directory.checkTarget(bucket, key);
     // `mustAwaitStore` is false only in a cluster of one node: for documents, and if the bucket is set to be unsafe.
     const areBytesAtRisk = areBytesUnsaved && backed?.mustAwaitStore(isDocument) === true;
+    // No client waits for a document, which could expire before the store accepts it. So it is always queued.
+    const isRefused = !isDocument && backed?.permission.refusal !== undefined;
     const mustWriteDirectly =
-      backed !== undefined && (areBytesAtRisk || Object.keys(condition).length > 0 || backed.mayRefuse(key, record));
+      backed !== undefined &&
+      (areBytesAtRisk || isRefused || Object.keys(condition).length > 0 || backed.mayRefuse(key, record));
     if (mustWriteDirectly) {
       // Bypass the upload queue in three cases. If the bytes are only in this node's memory, a crash would leave a
       // record without bytes. If the write has a condition, only the backing store can decide it for all regions. If
@@ -319,6 +323,8 @@ export class ObjectWrites {
     const register = this.#node.records.object(bucket, key);
     const backed = this.#node.backed.get(bucket);
     if (save === undefined && backed?.backpressure.isLate === true) await backed.backpressure.wait();
+    const isInDoubt = (backed?.permission.firstTest ?? backed?.permission.refusal) !== undefined;
+    if (save === undefined && isInDoubt) await backed?.checkDeletion(key);
     const record = register.get();
     if (backed === undefined) register.delete();
     else {

@@ -24,6 +24,7 @@ import { fromNodeError, S3Error, sendS3Error } from './s3-error.js';
 import { checkSignedHeaders, isPresigned, isSignedWith, type Query, type Signature, signatureOf } from './signature.js';
 import { completeUpload } from './uploads.js';
 import type { Service } from '../../service/service.js';
+import { SENDER_HEADER } from '../../../objects/backing/failure.js';
 import { isSigned } from './is-signed.js';
 import { operationCode } from '../../service/operation-codes.js';
 import { recordTransfer } from '../../http/record-transfer.js';
@@ -46,6 +47,9 @@ class RefusedCredentials extends S3Error {}
  */
 const COPY_LEASE_MS = 2000;
 
+const OWN_STORE =
+  'this cluster cannot be its own backing store: correct endpoint= in --objects, or start the node without AWS_ENDPOINT_URL';
+
 export class S3Requests {
   readonly #store: Objects;
   /** Provides access control, error reporting, and the reason why the node cannot serve clients, if there is one. */
@@ -64,6 +68,9 @@ export class S3Requests {
   answer(request: IncomingMessage, response: ServerResponse, { bucket, refusal }: S3RequestContext): void {
     const { origin, 'access-control-request-headers': requested } = request.headers;
     if (refusal !== undefined) return sendS3Error(response, new S3Error('AccessDenied', refusal.message));
+    const sender = request.headers[SENDER_HEADER];
+    if (typeof sender === 'string' && this.#store.isOwnRequest(sender))
+      return sendS3Error(response, new S3Error('AccessDenied', OWN_STORE));
     if (request.method === 'OPTIONS' && origin === undefined)
       return sendS3Error(response, new S3Error('InvalidRequest', 'OPTIONS is for web pages, which send an origin'));
     if (origin !== undefined) {
