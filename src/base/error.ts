@@ -43,7 +43,7 @@ export const ERRORS = {
   VERSION_CHANGED:
     'A key does not have the expected version, so nothing was done. Read the version and the value again, and repeat the request or transaction.',
   ID_REUSED:
-    'This Idempotency-Key was already used by a different request for the same operation or scope, so nothing was done. Repeat a request byte for byte, and give each new write its own Idempotency-Key. With `--id-reuse execute`, nodes execute such a request instead, unless it has a scope.',
+    'This id was already used by a write that shares an operation with this one, but has another amount or other operations, so nothing was done. Give each new write its own id or scope.',
   READ_ONLY: 'A snapshot shows one moment and cannot be changed. Write to the store.',
   SNAPSHOT_CLOSED:
     'The snapshot was closed, by the program, or by the node because it was open for too long or took too much memory; the message says which. Take a new one and read it in less time.',

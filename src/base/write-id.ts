@@ -6,9 +6,9 @@ import { MerganserError } from './error.js';
 export type WriteId = string | number;
 
 export interface IdOption {
-  /** Names the event, such as a call. Writes with the same id to the same keys count once, in all regions together. */
+  /** Names the event, such as a call. Writes with the same id that share an operation count once, in all regions together. */
   readonly id?: WriteId | undefined;
-  /** Stands in for the keys: writes with the same id in the same scope count once, whatever they write. */
+  /** Stands in for the operations: writes with the same id in the same scope count once, whatever they write. */
   readonly scope?: WriteId | undefined;
 }
 

@@ -1,32 +1,40 @@
-/** The names and hashes under which a client's write counts once (store/features/ids/duplicates/once.ts). */
+/** The name and the content under which a client's write counts once (store/features/ids/duplicates/once.ts). */
 import { hash } from 'node:crypto';
 import { checkIdOption, type ScopedId } from '../../base/write-id.js';
-import { hashOfParts, hashOfScope, hashOfWrite } from '../../store/writes/id-hash.js';
-import type { WriteName } from '../../store/features/ids/duplicates/write-name.js';
+import { entryOf, typeOf } from '../../protocol/methods.js';
+import type { Operation } from '../../protocol/operands.js';
+import { keysOfSingleWrite } from '../../store/features/ids/duplicates/former-names.js';
+import type { IdName, WriteContent } from '../../store/features/ids/duplicates/write-name.js';
+import { placeIn, type WriteOperation } from '../../store/writes/write-operations.js';
 import type { Permissions } from '../access/permissions.js';
+import { kindOfWrite } from './write-kinds.js';
 
 /** The result of a write that was skipped. */
 export const SKIPPED: unique symbol = Symbol('skipped');
 
 /** Errors: BAD_ARGUMENT; NOT_ALLOWED, because even an empty transaction writes a receipt. */
-export function nameOfId(permissions: Permissions, { id, scope }: ScopedId): WriteName {
+export function nameOfId(permissions: Permissions, { id, scope }: ScopedId): IdName {
   checkIdOption({ id, scope });
   permissions.checkAny(['write', 'delete']);
-  return { kind: 'id', owner: permissions.isAdmin ? '' : permissions.owner, id, scope, sha256 };
+  return uncheckedName(permissions, id, scope);
 }
 
-/** The identity of a write, in all front ends. */
-export function hashOfId({ isAdmin, owner }: Permissions, id: string, keys: readonly string[]): string {
-  return hashOfWrite(isAdmin ? '' : owner, id, keys, sha256);
+export function uncheckedName({ isAdmin, owner }: Permissions, id: string, scope: string | undefined): IdName {
+  return { kind: 'id', owner: isAdmin ? '' : owner, id, scope, sha256 };
 }
 
-export function hashOfScopedId({ isAdmin, owner }: Permissions, id: string, scope: string): string {
-  return hashOfScope(isAdmin ? '' : owner, id, scope, sha256);
+export function operationOn(key: string, operation: Operation): WriteOperation {
+  const { code, name, value } = operation;
+  if (typeOf(code) === undefined) return { code, key };
+  const { takes = '' } = entryOf(code).method;
+  const { amount } = kindOfWrite(code);
+  const place = placeIn(takes, takes.startsWith('named') ? name : value, value);
+  return { code, key, name: place.name, element: place.element, amount: amount && operation[amount] };
 }
 
-/** One operation of the writes with this identity. */
-export function hashOfOperation(identity: string, operation: readonly unknown[]): string {
-  return hashOfParts(['operation', identity, ...operation], sha256);
+/** That of a write outside a transaction. */
+export function contentOfWrite(operation: WriteOperation): WriteContent {
+  return { operations: [operation], keys: keysOfSingleWrite(operation) };
 }
 
 function sha256(text: string): string {

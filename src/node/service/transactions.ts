@@ -15,12 +15,13 @@ import type { Operation } from '../../protocol/operands.js';
 import { commonPartition } from '../../protocol/partitions/scope.js';
 import { reportsExistence, transactionOf, type TransactionReader } from '../../protocol/transaction.js';
 import type { Engine } from '../../store/engine.js';
-import type { WriteName } from '../../store/features/ids/duplicates/write-name.js';
+import { NO_CONTENT, type WriteContent, type WriteName } from '../../store/features/ids/duplicates/write-name.js';
 import { isDocumentWrite, prepareDocumentWrites, waitsForIndexes } from './collections.js';
-import { SKIPPED } from './once.js';
-import { beginWrite, isStoreMethod } from './operations.js';
+import { contentOfWrite, operationOn, SKIPPED } from './once.js';
+import { beginWrite, isStoreMethod, performWrite } from './operations.js';
 import { noteTransaction } from './spread-transactions.js';
 import { checkType, Target } from './target.js';
+import { kindOfWrite } from './write-kinds.js';
 
 interface Write {
   readonly target: Target;
@@ -35,48 +36,45 @@ type IfMissing = 'ignore' | 'refuse';
 /**
  * Returns the result, or steps that lead to it. The result is SKIPPED for a duplicate, or else the indexes of the outer
  * writes that have missed their keys, if there are any. Errors: VERSION_CHANGED, NOT_FOUND, BAD_ARGUMENT if the writes
- * change too much, and those of the writes.
+ * change too much, ID_REUSED, and those of the writes.
+ * @param content what the id refers to, if that is not simply the writes
  */
 export function performTransaction(
   store: Engine,
   operation: Operation,
   ifMissing: IfMissing,
   name?: WriteName,
+  content?: WriteContent,
 ): unknown {
   // The decoder reuses the operation, so the steps must not refer to it.
   const reader = transactionOf(operation);
-  const transaction = new Transaction(store, reader.conditions, ifMissing, name);
+  const transaction = new Transaction(store, reader.conditions, ifMissing, name, content);
   const isReady = !reader.readPart() && !transaction.addPart(reader) && transaction.needsNoWait();
   return isReady ? transaction.commit() : transaction.commitInSteps(reader);
 }
 
-/** Like `performWrite`, but the result is SKIPPED for a duplicate. Further errors: BAD_ARGUMENT. */
+/** Like `performWrite`, but the result is SKIPPED for a duplicate. Further errors: BAD_ARGUMENT, ID_REUSED. */
 export function performOnce(store: Engine, target: Target, operation: Operation, name: WriteName): unknown {
   const { code } = operation;
   const isDocument = isDocumentWrite(code);
-  if (!isDocument && (isShare(code) || isStoreMethod(operation) || target.type === 'doc' || code === Op.counter.take))
+  const concernsKey = isDocument || code === Op.store.delete || code === Op.store.expire;
+  if (!concernsKey && (isShare(code) || isStoreMethod(operation) || target.type === 'doc' || code === Op.counter.take))
     throw new MerganserError('BAD_ARGUMENT', `${entryOf(code).name} of a ${target.type} takes no id`);
-  const keys = keysOfId(target, operation);
+  const content = contentOfWrite(operationOn(target.name, operation));
+  if (kindOfWrite(code).isRemoval === true) {
+    const remove = (): void => void performWrite(store, target, operation);
+    return store.ids.once.executeRemoval(name, content, remove) === 'duplicate' ? SKIPPED : undefined;
+  }
   const waits = isDocument && waitsForIndexes(store, target.key);
-  const transaction = new Transaction(store, [], 'refuse', name);
+  const transaction = new Transaction(store, [], 'refuse', name, content);
   // The decoder reuses the operation.
   transaction.writes.push({ target, operation: waits ? { ...operation } : operation, isOuter: false });
-  return waits ? commitAfter(prepareDocumentWrites(store, keys), transaction, keys) : transaction.commit(keys);
+  return waits ? commitAfter(prepareDocumentWrites(store, [target.key]), transaction) : transaction.commit();
 }
 
-function* commitAfter(wait: Steps<void>, transaction: Transaction, keys: readonly string[]): Steps<unknown> {
+function* commitAfter(wait: Steps<void>, transaction: Transaction): Steps<unknown> {
   yield* wait;
-  return transaction.commit(keys);
-}
-
-/** What the id of a single write refers to: its key, and its field or member. */
-export function keysOfId(target: Target, operation: Operation): string[] {
-  if (isStoreMethod(operation)) return [target.name];
-  const { takes = '' } = entryOf(operation.code).method;
-  const keys = [target.name];
-  if (takes.startsWith('named')) keys.push(`\u0000field ${operation.name}`);
-  if (takes.endsWith('element')) keys.push(`\u0000element ${operation.value as string}`);
-  return keys;
+  return transaction.commit();
 }
 
 class Transaction {
@@ -86,15 +84,23 @@ class Transaction {
   readonly #conditions: readonly VersionCondition[];
   readonly #ifMissing: IfMissing;
   readonly #name: WriteName | undefined;
+  readonly #content: WriteContent | undefined;
   #outerCount = 0;
   /** The indexes of the outer writes that have missed their keys. */
   #missed: number[] | undefined;
 
-  constructor(store: Engine, conditions: readonly VersionCondition[], ifMissing: IfMissing, name?: WriteName) {
+  constructor(
+    store: Engine,
+    conditions: readonly VersionCondition[],
+    ifMissing: IfMissing,
+    name?: WriteName,
+    content?: WriteContent,
+  ) {
     this.#store = store;
     this.#conditions = conditions;
     this.#ifMissing = ifMissing;
     this.#name = name;
+    this.#content = content;
   }
 
   /** Checks the next writes of a transaction that is decoded. Returns whether any are left. */
@@ -153,16 +159,23 @@ class Transaction {
     return this.#store.removeBeforeCreation([...new Set(creating.map(keyOf))]);
   }
 
-  /** @param keys those to which the id refers */
-  commit(keys?: readonly string[]): unknown {
-    const store = this.#store;
-    if (this.#name === undefined) store.atomically(this.#write);
-    else if (store.ids.once.execute(this.#name, keys ?? this.#own.map(keyOf), this.#write) === 'duplicate')
+  commit(): unknown {
+    const [store, name] = [this.#store, this.#name];
+    if (name === undefined) store.atomically(this.#write);
+    else if (
+      store.ids.once.execute(name, name.kind === 'id' ? this.#describe() : NO_CONTENT, this.#write) === 'duplicate'
+    )
       return SKIPPED;
     return this.#missed;
   }
 
-  /** The id refers to the keys of the transaction's own writes, or to all keys if it has only outer ones. */
+  #describe(): WriteContent {
+    if (this.#content !== undefined) return this.#content;
+    const own = this.#own;
+    return { operations: own.map(({ target, operation }) => operationOn(target.key, operation)), keys: own.map(keyOf) };
+  }
+
+  /** The id refers to the transaction's own writes, or to all if it has only outer ones. */
   get #own(): readonly Write[] {
     const isMixed = this.#outerCount > 0 && this.#outerCount < this.writes.length;
     return isMixed ? this.writes.filter(({ isOuter }) => !isOuter) : this.writes;

@@ -9,6 +9,8 @@ export type Address = 'key' | 'name' | 'element' | 'element of field' | 'fields'
 export interface WriteKind {
   /** Whether a duplicate's amounts can be taken back (store/features/ids). */
   readonly isReversible?: true;
+  /** The operand that is an amount. Two writes with one id must agree in it. */
+  readonly amount?: 'n' | 'at';
   /** The place that it overwrites or removes, so that it supersedes its client's earlier writes there. */
   readonly address?: Address;
   readonly isRemoval?: true;
@@ -24,7 +26,7 @@ type Table = { readonly [Type in BuiltIn]: Readonly<Record<keyof Schema[Type]['w
 };
 
 const PLAIN: WriteKind = {};
-const ADDS: WriteKind = { isReversible: true };
+const ADDS: WriteKind = { isReversible: true, amount: 'n' };
 /** It can empty its key, whose expiry must then not return to the client's next write (ids/repairs/write-order.ts). */
 const EMPTIES: WriteKind = { isRemoval: true };
 const overwrites = (address: Address): WriteKind => ({ address });
@@ -46,7 +48,7 @@ const TABLE: Table = {
     requestRights: PLAIN,
   },
   counter: {
-    increment: { isReversible: true, supersedesSums: true },
+    increment: { ...ADDS, supersedesSums: true },
     take: { ...EMPTIES, supersedesSums: true },
     reset: EMPTIES,
     delete: EMPTIES,
@@ -54,7 +56,7 @@ const TABLE: Table = {
   gauge: { add: PLAIN, set: PLAIN },
   register: { set: overwrites('key'), increment: ADDS, delete: removes('key') },
   set: { add: overwrites('element'), delete: removes('element'), clear: removes('key') },
-  log: { append: ADDS, clear: EMPTIES, raiseCap: PLAIN },
+  log: { append: { isReversible: true }, clear: EMPTIES, raiseCap: PLAIN },
   window: { add: ADDS, clear: EMPTIES },
   flag: { enable: overwrites('key'), disable: removes('key') },
   map: {
@@ -110,8 +112,9 @@ function rowsByCode(): Record<keyof WriteKind, unknown>[] {
   for (const [type, writes] of Object.entries(TABLE))
     for (const [method, kind] of Object.entries<WriteKind>(writes))
       kinds[(Op[type as keyof Table] as Record<string, number>)[method] as number] = kind;
-  return kinds.map(({ isReversible, address, isRemoval, leavesVersions, writesOtherKeys, supersedesSums }) => ({
+  return kinds.map(({ isReversible, amount, address, isRemoval, leavesVersions, writesOtherKeys, supersedesSums }) => ({
     isReversible,
+    amount,
     address,
     isRemoval,
     leavesVersions,

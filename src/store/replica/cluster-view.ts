@@ -136,6 +136,8 @@ export interface ClusterView {
   confirmsTime(wall: number, since?: number): boolean;
   /** The time up to which this replica has everything that the other members wrote; undefined if it is unknown. */
   horizon(scope: HorizonScope): Horizon | undefined;
+  /** Whether this replica has all that the members wrote before their present processes began. */
+  hasWritesOfEarlierRuns(): boolean;
   /**
    * Whether this node's member table names every node that has ever written. That is certain once an operator has
    * declared the cluster new, or once this node has met a member for which it is certain.
@@ -212,6 +214,7 @@ export const NO_CLUSTER: ClusterView = {
   isSelfOrHeirOf: () => true,
   confirmsTime: () => false,
   horizon: () => ({ wall: Number.POSITIVE_INFINITY, monotonic: Number.POSITIVE_INFINITY }),
+  hasWritesOfEarlierRuns: () => true,
   knowsAllNodes: () => true,
   confirmEarlierWrites: () => true,
   hashOfWitnesses: () => undefined,

@@ -2,6 +2,8 @@
 import { isReservedName } from '../replica/cells/cells.js';
 import type { Replica } from '../replica/replica.js';
 import { overwriteDotOf } from '../../crdt/register/register-sums.js';
+import { SCHEMA } from '../../crdt/schema.js';
+import type { OperationRecorder, WriteOperation } from './write-operations.js';
 
 /** These numbers are stored. */
 export const EffectKind = { counter: 1, register: 2, score: 3, window: 4, log: 5, bounded: 6 } as const;
@@ -15,23 +17,34 @@ export type Effect = readonly [kind: Kind, key: string, place: Place, dot: numbe
 
 export class Effects {
   readonly list: Effect[] = [];
-  /** The keys that were read or written, if the caller cannot name them in advance. */
-  readonly keys: Set<string> | undefined;
-  /** A trial is rolled back, and only finds the keys. Bounded counters then refuse nothing. */
+  /** Set if the caller cannot name the operations in advance. */
+  readonly recorder: OperationRecorder | undefined;
+  /** A trial is rolled back, and only finds the operations. Bounded counters then refuse nothing. */
   readonly isTrial: boolean;
   /** Overwrites after this dot are unknown to the other execution, so only one side's increments will show. */
   sinceDot: number;
   readonly #replica: Replica;
 
-  constructor(replica: Replica, keys?: Set<string>, isTrial = false) {
+  constructor(replica: Replica, recorder?: OperationRecorder, isTrial = false) {
     this.#replica = replica;
     this.sinceDot = replica.vv.get(replica.self);
-    this.keys = keys;
+    this.recorder = recorder;
     this.isTrial = isTrial;
+  }
+
+  /** The keys that were read or written, if there is a recorder. */
+  get keys(): Set<string> | undefined {
+    return this.recorder?.keys;
   }
 
   noteKey(key: string): void {
     if (!isReservedName(key)) this.keys?.add(key);
+  }
+
+  /** Reports an effect to the recorder. A trial calls it for one that it leaves out. */
+  noteOperation(kind: Kind, key: string, place: Place, amount: number | string): void {
+    this.noteKey(key);
+    this.recorder?.note(operationOf(kind, key, typeof place === 'string' ? place : undefined, Number(amount)));
   }
 
   /**
@@ -48,11 +61,30 @@ export class Effects {
     const { cells, self, slots } = this.#replica;
     const key = cells.name(this.#replica.keyCellOf(cell));
     if (isReservedName(key)) return;
-    this.keys?.add(key);
+    const at = place ?? (cells.isChild(cell) ? cells.name(cell) : null);
+    if (this.recorder !== undefined) this.noteOperation(kind, key, at, amount);
     const head = cells.head(cell);
     if (kind === EffectKind.register && overwriteDotOf(slots, head, self) > this.sinceDot) return;
-    const dot = slots.dot(slots.find(head, self));
-    this.list.push([kind, key, place ?? (cells.isChild(cell) ? cells.name(cell) : null), dot, amount]);
+    this.list.push([kind, key, at, slots.dot(slots.find(head, self)), amount]);
+  }
+}
+
+function operationOf(kind: Kind, key: string, name: string | undefined, amount: number): WriteOperation {
+  const { bounded, counter, log, map, register, sorted, window } = SCHEMA;
+  switch (kind) {
+    case EffectKind.counter:
+    case EffectKind.register: {
+      const type = name === undefined ? (kind === EffectKind.counter ? counter : register) : map;
+      return { code: type.writes.increment.code, key, name, amount };
+    }
+    case EffectKind.score:
+      return { code: sorted.writes.increment.code, key, name, amount };
+    case EffectKind.window:
+      return { code: window.writes.add.code, key, amount };
+    case EffectKind.bounded:
+      return { code: bounded.writes[amount < 0 ? 'decrement' : 'increment'].code, key, amount: Math.abs(amount) };
+    case EffectKind.log:
+      return { code: log.writes.append.code, key };
   }
 }
 

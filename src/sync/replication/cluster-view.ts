@@ -30,7 +30,7 @@ import { isAcknowledging, isLinked, isIndirectlyConnected, type Member } from '.
 import type { Membership } from '../membership/membership.js';
 import type { DiskPort } from '../options.js';
 import { endsWithApplication, hasLeftOrWasEvicted, isEnding, type MemberRow } from '../membership/member-table.js';
-import { settle } from './member-progress.js';
+import { completeThrough, settle } from './member-progress.js';
 import type { Barriers } from './barrier.js';
 import { isFinal, knowsAllWriters } from './finality.js';
 import { forNewKeys, horizonOf } from './horizon.js';
@@ -131,6 +131,12 @@ export class MemberClusterView implements ClusterView {
     const { members, savedMembers } = this.#membership;
     if (savedMembers.unmet.length > 0 || this.#mayLackMembers()) return new VersionVector();
     return members.stableVector(vv, this.#replica.node);
+  }
+
+  hasWritesOfEarlierRuns(): boolean {
+    const { members, savedMembers } = this.#membership;
+    if (savedMembers.unmet.length > 0 || this.#mayLackMembers()) return false;
+    return [...members.others()].every((member) => completeThrough(this.#replica, member) !== undefined);
   }
 
   settled(vv: VersionVector, only?: 'present'): VersionVector {

@@ -10,7 +10,7 @@ import {
 import { RECORD_PREFIX } from '../../../src/store/features/ids/duplicates/records.js';
 import { JournalReader } from '../../../src/sync/journal/journal-reader.js';
 import { JournalWriter } from '../../../src/sync/journal/journal-writer.js';
-import { pair } from '../../sync/lab.js';
+import { Lab } from '../../sync/lab.js';
 import { withSingleReceipts } from './single-receipts.js';
 
 const METERS = ['calls', 'seconds', 'cents', 'tax'].map((meter) => `usage/2027-01/account-17/${meter}`);
@@ -24,8 +24,11 @@ function recordsOf({ store: { replica } }) {
   return names.filter((name) => name.startsWith(`\u0000${RECORD_PREFIX}`));
 }
 
-function apart() {
-  const { lab, a, b } = pair();
+function apart(options) {
+  const lab = new Lab();
+  const [a, b] = ['a', 'b'].map((name) => lab.start(name, options));
+  lab.link(a, b);
+  lab.run(100);
   lab.cut(a, b);
   const heal = () => {
     lab.link(a, b);
@@ -96,7 +99,7 @@ it('only the duplicates in a block are undone, once, and leave no record', () =>
 });
 
 it.each(['a', 'b'])('a receipt of an earlier release at %s and one in a block prove a duplicate', (older) => {
-  const { lab, heal, ...nodes } = apart();
+  const { lab, heal, ...nodes } = apart({ protocol: 8 });
   for (const node of [nodes.a, nodes.b]) {
     const bookAll = () => [1, 2, 3].forEach((id) => book(node, id));
     if (node === nodes[older]) withSingleReceipts(bookAll);

@@ -37,7 +37,9 @@ describe.each([
   it.each([receipt, 'page'])('of the kind %s makes its id a duplicate', (kind) => {
     const { ids } = nodeWith(kind).inLab.store;
     const name = { kind: 'id', owner: '', id: 'deposit', scope: undefined } as const;
-    expect(ids.once.execute(name, ['balance', 'deposits', 'call'], () => undefined)).toBe('duplicate');
+    expect(ids.once.execute(name, { keys: ['balance', 'deposits', 'call'], operations: [] }, () => undefined)).toBe(
+      'duplicate',
+    );
   });
 
   it.each(['repetition', 'originals', 'session'])('of the kind %s makes a resent write a duplicate', (kind) => {

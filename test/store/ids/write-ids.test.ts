@@ -32,14 +32,33 @@ function regions(prepare = (_store) => undefined) {
 }
 
 describe('a known id', () => {
-  it('skips the write for the same keys only', () => {
+  it('skips the write if it shares an operation', () => {
     const { a } = pair();
     const book = (account) => (tx) => {
-      count(tx);
+      tx.counter(`calls/${account}`).increment();
       tx.collection('accounts').set(account, { isActive: true });
     };
     expect([once(a, 7, book('x')), once(a, '7', book('x')), once(a, 7, book('y'))]).toEqual([false, true, false]);
-    expect(a.store.counter('calls').value()).toBe(2);
+    expect(['x', 'y'].map((account) => a.store.counter(`calls/${account}`).value())).toEqual([1, 1]);
+  });
+
+  it('serves any number of writes, also in pages and at other nodes', () => {
+    const { lab, a, b } = pair();
+    const invoice = (node) =>
+      Array.from({ length: 3000 }, (_, account) => once(node, 'monday', (tx) => tx.counter(`c${account}`).increment()));
+    expect(new Set(invoice(a))).toEqual(new Set([false]));
+    expect(new Set(invoice(a))).toEqual(new Set([true]));
+    lab.run(12_000, 100);
+    expect([b.store.ids.pageBytes, new Set(invoice(b))]).toEqual([b.store.ids.bytes, new Set([true])]);
+  });
+
+  it('takes 12 bytes for each further operation', () => {
+    const { lab, a } = pair();
+    once(a, 'first', count);
+    lab.run(3000);
+    for (let id = 0; id < 1000; id++) once(a, id, (tx) => [...'abcde'].forEach((key) => tx.counter(key).increment()));
+    lab.run(12_000, 100);
+    expect(a.store.ids.bytes / 1000).toBeLessThan(60 + 4 * 12);
   });
 
   it('is not used up by a refusal, and is not refused for what it has spent', () => {

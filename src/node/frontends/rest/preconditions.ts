@@ -49,6 +49,8 @@ export function matches(header: string, tag: string | undefined): boolean {
 export interface ConditionContext {
   readonly versions: Pick<VersionReader, 'read'>;
   readonly permissions: Permissions;
+  /** Set to translate a request that will be skipped. */
+  readonly areConditionsMet?: boolean;
 }
 
 /**
@@ -57,7 +59,7 @@ export interface ConditionContext {
  * the command concerns no single key, or too much data; NOT_ALLOWED.
  */
 export function preconditionOf(
-  { versions, permissions }: ConditionContext,
+  { versions, permissions, areConditionsMet = false }: ConditionContext,
   { target: { name: key }, hasNoKey }: Command,
   { 'if-match': match, 'if-none-match': noneMatch }: Pick<IncomingHttpHeaders, 'if-match' | 'if-none-match'>,
 ): VersionCondition | undefined {
@@ -73,7 +75,7 @@ export function preconditionOf(
   const tag = version === MISSING ? undefined : `"${version}"`;
   const matchHolds = match === undefined || matches(match, tag);
   const noneMatchHolds = noneMatch === undefined || !matches(noneMatch, tag);
-  if (matchHolds && noneMatchHolds) return [key, version];
+  if (areConditionsMet || (matchHolds && noneMatchHolds)) return [key, version];
   const changeOfExistingKey = match === undefined ? 'exists already' : 'has changed';
   const change = tag === undefined ? 'does not exist' : changeOfExistingKey;
   throw new MerganserError('VERSION_CHANGED', `"${key}" ${change}; nothing was done`);

@@ -1,7 +1,7 @@
 /** An Idempotency-Key is the id of a write, as in the SDK and for Redis. */
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { hashOf, hashOfWrite } from '../../../../src/store/writes/id-hash.js';
+import { hashOf } from '../../../../src/store/writes/id-hash.js';
 import { aClient, aNode, urlOf } from '../../nodes.js';
 import { aRegion } from '../../partitions/region.js';
 import { RawClient } from '../redis/raw-client.js';
@@ -31,22 +31,17 @@ function endSessions({ parts: { engine } }) {
 }
 
 it.each([
-  [...TOP_UP, '{"increment": 500}'],
+  [...TOP_UP, '{"increment":501}'],
   [...ADD, '{"seconds":8}'],
-  ['POST /v1/transaction', payment(1), payment(2)],
+  ['POST /v1/transaction', payment(1), payment(1).replace('500', '501')],
   ['POST /v1/counters/credit', '{"take":true}', '{"take": true}'],
-  ['PUT /v1/registers/plan', '1', '2'],
 ])('%s is replayed, and refused with another body (%#)', async (line, body, other) => {
   const { us, eu, synchronised } = await twoRegions();
   us.store.counter('credit').increment(3);
   const first = await send(us, line, body);
   endSessions(us);
   await synchronised();
-  const read = ({ store }) => [
-    store.counter('credit').value(),
-    store.register('plan').get(),
-    store.collection('calls').keys(),
-  ];
+  const read = ({ store }) => [store.counter('credit').value(), store.collection('calls').keys()];
   expect([first.status < 300, first.replayed]).toEqual([true, undefined]);
   const before = read(eu);
   expect(await send(eu, line, body)).toEqual({ ...first, replayed: 'true' });
@@ -63,7 +58,7 @@ it('the SDK, Redis and HTTP know the ids of each other, also in pages', async ()
   await expect.poll(() => node.parts.engine.ids.pageBytes).toBeGreaterThan(0);
   await db.counter('credit').increment(500, { id: 'a' });
   for (const line of ['MULTI', 'MG.ONCE a', 'INCRBY credit 500', 'EXEC']) await redis.call(...line.split(' '));
-  expect([(await send(node, ...TOP_UP, '"a"')).status, (await send(node, ...TOP_UP, 'b')).status]).toEqual([204, 422]);
+  expect([(await send(node, ...TOP_UP, '"a"')).status, (await send(node, ...TOP_UP, 'b')).status]).toEqual([204, 204]);
   expect(node.store.counter('credit').value()).toBe(1000);
 });
 
@@ -129,7 +124,7 @@ it('with partitions, a new document is replayed', async () => {
   }
 });
 
-it('the hashes of release 0.6 are recognised, and still written', async () => {
+it('a request that release 0.9 has stored is recognised', async () => {
   const node = await aNode();
   const { ids } = node.parts.engine;
   const formerHash = (id) => {
@@ -138,7 +133,7 @@ it('the hashes of release 0.6 are recognised, and still written', async () => {
   };
   ids.once.execute({ kind: 'hash', hash: formerHash('old') }, [], () => undefined);
   for (const id of ['old', 'new']) await send(node, ...TOP_UP, id);
-  expect([node.store.counter('credit').value(), ids.once.knows(formerHash('new'))]).toEqual([500, true]);
+  expect(node.store.counter('credit').value()).toBe(500);
 });
 
 const CALL = [
@@ -159,7 +154,7 @@ it('one key serves the different requests of a call, each once, also in pages', 
     await expect.poll(() => node.parts.engine.ids.pageBytes).toBeGreaterThan(pageBytes);
   }
   const refused = await send(node, 'POST /v1/counters/up', '{"increment":-2}');
-  expect(refused).toMatchObject({ status: 422, json: { detail: expect.stringContaining('--id-reuse execute') } });
+  expect(refused).toMatchObject({ status: 422, json: { detail: expect.stringContaining('another amount') } });
   expect([node.store.counter('up').value(), node.store.collection('calls').get('c1')]).toEqual([0, { state: 'ended' }]);
 });
 
@@ -191,16 +186,6 @@ it('a large transaction leaves a small receipt, and shares its key with the oppo
   for (const increment of [5, -3, -2]) statuses.push((await batch(increment)).status);
   expect([statuses, node.store.counter('n0').value()]).toEqual([[204, 204, 422], 2]);
   await expect.poll(() => node.parts.engine.ids.bytes).toBeLessThan(2000);
-});
-
-it('a request that release 0.7 has stored refuses any other on its keys', async () => {
-  const node = await aNode();
-  node.parts.engine.ids.once.execute(
-    { kind: 'hash', hash: hashOf('request'), claim: () => ({ alias: hashOfWrite('', 'event', ['credit']) }) },
-    [],
-    () => undefined,
-  );
-  expect((await send(node, ...TOP_UP)).status).toBe(422);
 });
 
 it('with idReuse: execute, only an equal request is a duplicate', async () => {

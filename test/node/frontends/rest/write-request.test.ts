@@ -38,12 +38,13 @@ describe('a request that is repeated with its Idempotency-Key', () => {
     expect(us.store.counter('orders').value()).toBe(1);
   });
 
-  it('is another write if its key, element or type differs, and refused if only a parameter does', async () => {
+  it('is another write if its key, element or type differs, but not if only a parameter does', async () => {
     const [us, , toUs] = await twoRegions();
     for (const address of ['a/x', 'a/y', 'b/x'])
       expect((await toUs(`PUT /v1/maps/${address}`, '1', once)).status).toBe(204);
     expect([us.store.map('a').get('x'), us.store.map('a').get('y'), us.store.map('b').get('x')]).toEqual([1, 1, 1]);
-    expect((await toUs('PUT /v1/maps/a/x?ttl=600000', '1', once)).status).toBe(422);
+    expect((await toUs('PUT /v1/maps/a/x?ttl=600000', '1', once)).headers['idempotent-replayed']).toBe('true');
+    expect(us.store.ttl('a')).toBe(Infinity);
 
     expect((await toUs('PUT /v1/registers/c', 'true', once)).status).toBe(204);
     expect((await toUs('PUT /v1/flags/c', 'true', once)).json).toMatchObject({ code: 'TYPE_CONFLICT' });

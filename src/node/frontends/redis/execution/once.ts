@@ -4,25 +4,28 @@ import { RedisError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import type { Context } from './command.js';
 import { keyPositionsIn, mayWrite } from './request-keys.js';
+import { operationsOf } from './request-operations.js';
 
 export function isOnce(request: Request): boolean {
   return request.length(0) === 'mg.once'.length && request.word(0) === 'mg.once';
 }
 
-/** For a duplicate, MG.ONCE replies 0, and the other commands null. Errors: EXECABORT. */
+/** For a duplicate, MG.ONCE replies 0, and the other commands null. Errors: EXECABORT, ID_REUSED. */
 export function runQueueOnce(context: Context, queue: readonly Request[]): void {
   const { client, reply, store } = context;
   const [naming, second] = queue.filter(isOnce) as [Request, Request?];
   if (second !== undefined) throw discarded('it has two MG.ONCE');
   if (queue.some((request) => request.word(0) === 'select'))
     throw discarded('SELECT must come before MULTI with MG.ONCE');
-  const keys = queue.filter((request) => mayWrite(context, request)).flatMap((request) => keysOf(context, request));
   const hasScope = naming.count === 4 && naming.word(2) === 'scope';
   if (naming.count !== 2 && !hasScope) throw discarded('the syntax is MG.ONCE ID [SCOPE NAME]');
   if (hasScope && naming.length(3) === 0) throw discarded('the scope of MG.ONCE is empty; name it, or leave SCOPE out');
   const id = { id: naming.name(1), scope: hasScope ? naming.name(3) : undefined };
+  const writes = queue.filter((request) => mayWrite(context, request));
+  const keys = writes.map((request) => keysOf(context, request));
+  const operations = writes.flatMap((request, i) => operationsOf(request, keys[i] as string[]));
   reply.array(queue.length);
-  const outcome = store.ids.once.execute(nameOfId(client.permissions, id), keys, () => {
+  const outcome = store.ids.once.execute(nameOfId(client.permissions, id), { operations, keys: keys.flat() }, () => {
     for (const request of queue) {
       reply.lastError = undefined as string | undefined;
       context.call(request);

@@ -7,6 +7,8 @@ import { type PackedReceipt, withReferences, writeReceipt } from './receipt-bloc
 
 /** Each further receipt copies the block, and a frame sends it whole. */
 const MAX_BYTES = 2048;
+/** While a member is away, blocks stay for long, and their fixed memory matters more. */
+const MAX_BYTES_APART = 2 * MAX_BYTES;
 /** The longest encoding of the length of the receipts. */
 const LENGTH_BYTES = 5;
 
@@ -86,7 +88,8 @@ export class BlockWriter {
 
   #openWithRoom(): OpenBlock | undefined {
     const [block, { cells }] = [this.#open, this.#access.replica];
-    if (block === undefined || this.#bytes.length >= MAX_BYTES) return undefined;
+    if (block === undefined || this.#bytes.length >= (block.texts === undefined ? MAX_BYTES : MAX_BYTES_APART))
+      return undefined;
     if (block.lookupVersion !== cells.lookupVersion) {
       block.cell = cells.findKey(registers.register.tag, block.name);
       block.lookupVersion = cells.lookupVersion;
@@ -104,7 +107,7 @@ export class BlockWriter {
     scratch.array(fields.length + 1);
     for (const field of fields) scratch.any(field);
     scratch.byte(ANY_BYTES);
-    this.#bytes.restart(2 * MAX_BYTES);
+    this.#bytes.restart(2 * MAX_BYTES_APART);
     this.#bytes.extend(scratch.length + LENGTH_BYTES);
     const texts = cluster.isLinkedToAll() ? undefined : new Map<string, Uint8Array>();
     return { name, time, header: scratch.finish(), texts, cell, lookupVersion: cells.lookupVersion };

@@ -1,9 +1,9 @@
 /**
- * The hashes under which a write is known. Two writes that claim one hash are duplicates (duplicates.ts).
+ * The plain hashes of a receipt after its first one, as release 0.9 reads and writes them (former-names.ts). Two writes
+ * that claim one hash are duplicates (duplicates.ts).
  *
- * The *identity* of a write is its id with its keys. A write with a scope, or an HTTP request, is named more exactly,
- * so several of them may have one identity. They claim it for their *group*, like a shared lock: it then conflicts only
- * with writes outside that group. So an event counts once although one consumer gives a scope and another does not.
+ * Several writes may have one *identity*, if a scope or their operations name them more exactly. They claim it for their
+ * *group*, like a shared lock: it then conflicts only with writes outside that group.
  */
 import { HASH_LENGTH } from '../../../writes/id-hash.js';
 
@@ -11,7 +11,6 @@ import { HASH_LENGTH } from '../../../writes/id-hash.js';
 export const Group = { requests: 0x15, scopes: 0x2a } as const;
 export type Group = (typeof Group)[keyof typeof Group];
 
-/** What a write claims besides its first hash. Release 0.7 reads only `alias`, and 0.6 nothing. */
 export interface FurtherClaims {
   readonly alias?: string | undefined;
   /** Set if `alias` is an identity that this group shares. */
@@ -21,12 +20,12 @@ export interface FurtherClaims {
 
 export const NO_FURTHER_CLAIMS: FurtherClaims = {};
 
-export interface KnownHashes {
+interface KnownHashes {
   knows(hash: string): boolean;
 }
 
 /** The hash that tells which group has claimed an identity. */
-export function markOf(identity: string, group: Group): string {
+function markOf(identity: string, group: Group): string {
   return String.fromCharCode(...Array.from(identity, (char) => char.charCodeAt(0) ^ group));
 }
 
@@ -34,7 +33,7 @@ export function isClaimedOutside(ids: KnownHashes, identity: string, group: Grou
   return ids.knows(identity) && !ids.knows(markOf(identity, group));
 }
 
-/** Only the first write claims the identity, because release 0.7 would take the next for a duplicate. */
+/** Only the first write claims the identity, or each further one would be contested. */
 export function claimsInGroup(
   ids: KnownHashes,
   identity: string,

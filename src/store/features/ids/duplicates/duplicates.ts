@@ -6,7 +6,7 @@
  */
 import type { Access } from '../../../writes/access.js';
 import type { Effect } from '../../../writes/effects.js';
-import { HASH_LENGTH } from '../../../writes/id-hash.js';
+import { claimsIn } from './signature.js';
 import { includesWrite, originalsOf } from './originals.js';
 import { SESSION_PREFIX } from '../sessions/stored-session.js';
 import { KINDS } from './record-kinds.js';
@@ -147,9 +147,8 @@ export class Duplicates {
   };
 
   #notePage([hashes]: readonly [string]): void {
-    if (!this.#records.hasAny('receipt')) return;
-    for (let i = 0; i < hashes.length; i += HASH_LENGTH)
-      this.#suspect(this.#records.about('receipt', hashes.slice(i, i + HASH_LENGTH)));
+    if (!this.#records.hasSingleReceipts) return;
+    for (const claim of claimsIn(hashes)) this.#suspect(this.#records.about('receipt', claim));
   }
 
   #noteRepetition(record: IdRecord, [, id, write]: Repetition): void {

@@ -4,7 +4,7 @@
  *
  *   receipt = hashes, time after that of the block, dot, content
  *
- * `hashes` is the hash of the id, followed by its further claims. `content` is that of a record of the kind `receipt`.
+ * `hashes` makes the write known (signature.ts). `content` is that of a record of the kind `receipt`.
  *
  * Receipts repeat the names of keys and fields. So an item of a list in `content` can be a *reference*: an array of one
  * byte, with the number of an earlier text among all such items of the block.

@@ -13,6 +13,7 @@ import { type Effect, EffectKind } from '../../../writes/effects.js';
 import { hashOf } from '../../../writes/id-hash.js';
 import type { Once } from '../duplicates/once.js';
 import type { IdRecord, RecordQueue, Records } from '../duplicates/records.js';
+import { NO_CONTENT } from '../duplicates/write-name.js';
 import type { StaleVersions } from '../repairs/stale-versions.js';
 import type { TakeBack } from './take-back.js';
 import type { Takes } from './takes.js';
@@ -75,7 +76,7 @@ export class Corrections {
     try {
       access.guard.withoutMemoryCheck(() =>
         access.guard.atomically(() => {
-          once.execute({ kind: 'hash', hash: hashOf('correction', record.name) }, [], correct);
+          once.execute({ kind: 'hash', hash: hashOf('correction', record.name) }, NO_CONTENT, correct);
           if (record.queue.kind === 'receipt') stale.keepTwins(record);
           records.delete(record);
         }),

@@ -1,0 +1,96 @@
+/**
+ * The text by which a receipt or a page makes writes known. It consists of plain hashes, and of *signatures*. A
+ * signature has the hash of an id, and one *entry* for each operation of its write (naming.ts):
+ *
+ *   signature = marker, hash of the id, entry…      entry = hash of the id with the operation, check of the amount
+ *
+ * Only a marker is not ASCII. It has the number of entries, and whether the write has a scope.
+ *
+ * Release 0.9 takes each 12 characters for a hash, so the parts have that length. The hash of the id is mixed with the
+ * first entry, or that release would find each reuse of an id contested.
+ */
+import { assert } from '../../../../base/assert.js';
+import { HASH_LENGTH } from '../../../writes/id-hash.js';
+
+export interface Signature {
+  readonly id: string;
+  readonly isScoped: boolean;
+  readonly entries: readonly string[];
+}
+
+export const MAX_ENTRIES: number = 16;
+export const ID_LENGTH: number = HASH_LENGTH - 1;
+const OPERATION_LENGTH = HASH_LENGTH - 2;
+const [MARKER, SCOPED, COUNT] = [0x80, 0x40, 0x3f];
+/** The largest prime that fits into two characters. */
+const AMOUNT_CHECKS = 16_381;
+
+/** @param hash of the id with the operation */
+export function entryOf(hash: string, amount: number): string {
+  const digits = String(amount);
+  let check = 0;
+  for (let i = 0; i < digits.length; i++) check = (check * 131 + digits.charCodeAt(i)) % AMOUNT_CHECKS;
+  return hash.slice(0, OPERATION_LENGTH) + String.fromCharCode(check >> 7, check & 0x7f);
+}
+
+/** An entry without its amount. */
+export function operationIn(entry: string): string {
+  return entry.slice(0, OPERATION_LENGTH);
+}
+
+/** What the write claims for one of its operations. Unlike a plain hash, it is longer than HASH_LENGTH. */
+export function claimOf({ id }: Signature, entry: string): string {
+  return id + operationIn(entry);
+}
+
+export function claimsOf(signature: Signature): string[] {
+  return signature.entries.map((entry) => claimOf(signature, entry));
+}
+
+export function textOf({ id, isScoped, entries }: Signature): string {
+  const [first] = entries;
+  if (first === undefined) return '';
+  assert(entries.length <= MAX_ENTRIES, 'a marker holds the number of entries');
+  return String.fromCharCode(MARKER | (isScoped ? SCOPED : 0) | entries.length) + mixed(id, first) + entries.join('');
+}
+
+export function partsOf(text: string): (string | Signature)[] {
+  const parts: (string | Signature)[] = [];
+  for (let at = 0; at < text.length; at += HASH_LENGTH) {
+    const [marker, unit] = [text.charCodeAt(at), text.slice(at, at + HASH_LENGTH)];
+    const entries: string[] = [];
+    for (let left = marker < MARKER ? 0 : marker & COUNT; left > 0; left--) {
+      at += HASH_LENGTH;
+      entries.push(text.slice(at, at + HASH_LENGTH));
+    }
+    const [first] = entries;
+    parts.push(
+      first === undefined ? unit : { id: mixed(unit.slice(1), first), isScoped: (marker & SCOPED) !== 0, entries },
+    );
+  }
+  return parts;
+}
+
+export function isSignature(part: string | Signature): part is Signature {
+  return typeof part !== 'string';
+}
+
+export function beginsWithSignature(text: string): boolean {
+  return text.charCodeAt(0) >= MARKER;
+}
+
+/** The plain hashes, and the claims of all operations. */
+export function claimsIn(text: string): string[] {
+  const claims: string[] = [];
+  for (const part of partsOf(text))
+    if (isSignature(part)) claims.push(...claimsOf(part));
+    else claims.push(part);
+  return claims;
+}
+
+const CODES = Array.from({ length: ID_LENGTH }, () => 0);
+
+function mixed(id: string, entry: string): string {
+  for (let i = 0; i < ID_LENGTH; i++) CODES[i] = id.charCodeAt(i) ^ entry.charCodeAt(i);
+  return String.fromCharCode.apply(null, CODES);
+}
