@@ -46,6 +46,26 @@ describe('a write that the client repeats at another node', () => {
     await expect.poll(() => [us, eu].flatMap(shown)).toEqual(Array(6).fill(3));
   });
 
+  it('counts once in lists, streams, quantiles and tops', async () => {
+    const { us, eu, link, synchronised } = await moved((db) => [
+      db.list('invoices').append(7),
+      db.list('invoices').prepend(6),
+      db.stream('events').append(7),
+      db.quantiles('waits').add(20),
+      db.top('callers').add('ann'),
+    ]);
+    link.heal();
+    await synchronised();
+    const read = ({ store }) => [
+      store.list('invoices').values(),
+      store.stream('events').size(),
+      store.quantiles('waits').summary(),
+      store.top('callers').largest(),
+    ];
+    const once = [[6, 7], 1, { count: 1, sum: 20, min: 20, max: 20 }, [{ item: 'ann', count: 1, error: 0 }]];
+    await expect.poll(() => [us, eu].map(read)).toEqual([once, once]);
+  });
+
   it('stays if the first node has refused it', async () => {
     const { us, eu, link, synchronised } = await moved(
       (db) => [db.transaction((tx) => void book(tx), { if: { lock: '0' } })],

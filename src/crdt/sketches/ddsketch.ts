@@ -60,6 +60,8 @@ export class Buckets {
   total = 0;
   /** Number of non-empty buckets. */
   used = 0;
+  /** The values that the writer has taken back, from its own sketch or from that of another. */
+  undone: Buckets | undefined;
   /** Keys in ascending order; `used` of them are valid. */
   #keys = new Int16Array(FIRST_BUCKETS);
   /** Count and dot of each bucket, interleaved. */
@@ -107,6 +109,7 @@ export class Buckets {
   /** Merges another version of the same writer's sketch. Sum, minimum and maximum come from the newer version. */
   join(other: Buckets): void {
     for (let i = 0; i < other.used; i++) this.raise(other.key(i), other.count(i), other.dotOf(i));
+    if (other.undone !== undefined) (this.undone ??= new Buckets()).join(other.undone);
     if (other.dot <= this.dot) return;
     this.dot = other.dot;
     this.sum = other.sum;
@@ -122,6 +125,7 @@ export class Buckets {
     copy.max = this.max;
     copy.total = this.total;
     copy.used = this.used;
+    copy.undone = this.undone?.copy();
     copy.#keys = this.#keys.slice();
     copy.#counts = this.#counts.slice();
     return copy;
@@ -170,6 +174,34 @@ export class Buckets {
     }
     return low;
   }
+}
+
+/**
+ * Combines sketches, without the values that are undone. If the minimum or the maximum was among those, another known
+ * value of the outermost bucket takes its place, or else the representative.
+ */
+export function withoutUndone(sketches: readonly Buckets[]): Buckets {
+  const net = new Buckets();
+  const counts = new Map<number, number>();
+  const tally = (sketch: Buckets, sign: number): void => {
+    net.sum += sign * sketch.sum;
+    for (let i = 0; i < sketch.used; i++)
+      counts.set(sketch.key(i), (counts.get(sketch.key(i)) ?? 0) + sign * sketch.count(i));
+  };
+  for (const sketch of sketches) {
+    tally(sketch, 1);
+    if (sketch.undone !== undefined) tally(sketch.undone, -1);
+  }
+  for (const [key, count] of [...counts].sort(([a], [b]) => a - b)) if (count > 0) net.raise(key, count, 0);
+  if (net.used === 0) return net;
+  const known = sketches.flatMap(({ min, max, used }) => (used === 0 ? [] : [min, max]));
+  const valuesIn = (key: number): number[] => {
+    const values = known.filter((value) => keyOf(value) === key);
+    return values.length > 0 ? values : [valueOf(key)];
+  };
+  net.min = valuesIn(net.key(0)).reduce((a, b) => Math.min(a, b));
+  net.max = valuesIn(net.key(net.used - 1)).reduce((a, b) => Math.max(a, b));
+  return net;
 }
 
 /**

@@ -10,8 +10,8 @@
  * The sum adds floating-point numbers: per actor in the order of its writes, then over the actors sorted by name. All
  * replicas therefore return identical sums.
  *
- * The sketch can only be deleted as a whole (sketch.ts).
- * Not guaranteed: removal of single values.
+ * Users can delete the sketch only as a whole (sketch.ts). To take a duplicate back, an actor counts its value in a
+ * second DDSketch of its part, which queries subtract. So all counts only grow.
  * Cost: one DDSketch per actor; a quantile reads every bucket, well below 0.1 µs each.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
@@ -20,7 +20,7 @@ import type { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { LARGE_SUM } from '../scalars/counter.js';
 import type { Crdt } from '../crdt.js';
-import { Buckets, keyOf, keysAt, LARGEST, MAX_KEY, valueOf } from './ddsketch.js';
+import { Buckets, keyOf, keysAt, LARGEST, MAX_KEY, valueOf, withoutUndone } from './ddsketch.js';
 import { recordWrite } from '../merge/deletion-marks.js';
 import { singleWriter } from '../merge/single-writer.js';
 import { addPart, ownersInOrder, partsOf, singleWriterSketch } from './sketch.js';
@@ -31,6 +31,8 @@ export { clear } from '../merge/deletion-marks.js';
 
 /** An encoded bucket takes at least one byte each for its key and its count. */
 const MIN_BUCKET_BYTES = 2;
+/** In place of a sum, it announces the undone values of a part, and then its own. */
+const HAS_UNDONE = Number.POSITIVE_INFINITY;
 
 export interface Summary {
   /** Number of values. */
@@ -60,19 +62,37 @@ function writeBuckets(sketch: Buckets, w: Writer, since: number): void {
   }
 }
 
-/** Reverses `writeBuckets`. The encoding has no dots, so all buckets get `dot`, the actor's last one. */
-function readBuckets(r: Reader, dot: number): Buckets {
+function writePart(part: Buckets, w: Writer, since: number): void {
+  if (part.undone !== undefined) {
+    w.float(HAS_UNDONE);
+    writeBuckets(part.undone, w, since);
+  }
+  writeBuckets(part, w, since);
+}
+
+function readPart(r: Reader, dot: number): Buckets {
+  const first = r.float();
+  const undone = first === HAS_UNDONE ? readBuckets(r, dot, r.float()) : undefined;
+  const part = readBuckets(r, dot, undone === undefined ? first : r.float());
+  if (part.used + (undone?.used ?? 0) === 0) throw new MerganserError('MALFORMED_MESSAGE', 'a sketch has no values');
+  part.undone = undone;
+  return part;
+}
+
+/** Reverses `writeBuckets`, after the sum. The encoding has no dots, so all buckets get `dot`, the actor's last one. */
+function readBuckets(r: Reader, dot: number, sum: number): Buckets {
   const sketch = new Buckets();
   sketch.dot = dot;
-  sketch.sum = r.float();
+  sketch.sum = sum;
   sketch.min = r.float();
   sketch.max = r.float();
-  if (!(Number.isFinite(sketch.sum) && sketch.min >= -LARGEST && sketch.min <= sketch.max && sketch.max <= LARGEST)) {
+  const { min, max } = sketch;
+  const buckets = r.count(MIN_BUCKET_BYTES);
+  const isEmpty = buckets === 0 && sum === 0 && min === Number.POSITIVE_INFINITY && max === Number.NEGATIVE_INFINITY;
+  if (!isEmpty && !(Number.isFinite(sum) && min >= -LARGEST && min <= max && max <= LARGEST)) {
     throw new MerganserError('MALFORMED_MESSAGE', 'the sum, minimum or maximum of a sketch is invalid');
   }
   let key = -MAX_KEY - 1;
-  const buckets = r.count(MIN_BUCKET_BYTES);
-  if (buckets === 0) throw new MerganserError('MALFORMED_MESSAGE', 'a sketch has no values');
   for (let left = buckets; left > 0; left--) {
     const step = r.uint();
     const count = r.uint();
@@ -89,9 +109,9 @@ function readBuckets(r: Reader, dot: number): Buckets {
 const partType = singleWriter<Buckets>({
   // Three floats of eight bytes, the actor, the dot, and the number of buckets.
   minBytes: 27,
-  write: writeBuckets,
-  read: readBuckets,
-  canonical: (sketch, w) => writeBuckets(sketch, w, /* since */ 0),
+  write: writePart,
+  read: readPart,
+  canonical: (sketch, w) => writePart(sketch, w, /* since */ 0),
 });
 
 /**
@@ -109,15 +129,35 @@ export function add(slots: Slots, head: number, actor: number, dot: number, valu
   return existing === undefined ? addPart(slots, newHead, actor, sketch) : newHead;
 }
 
+/** Takes back an `add` of any actor. Errors: as `add`. */
+export function undo(slots: Slots, head: number, actor: number, dot: number, value: number, n: number): number {
+  const existing = partsOf<Buckets>(slots, head).get(actor);
+  if (existing?.undone?.hasRoom(n) === false)
+    throw new MerganserError('COUNTER_OVERFLOW', `a region can take back ${LARGE_SUM} values`);
+  const part = existing ?? new Buckets();
+  (part.undone ??= new Buckets()).add(value, n, dot);
+  part.dot = dot;
+  const newHead = recordWrite(slots, head, actor, dot);
+  return existing === undefined ? addPart(slots, newHead, actor, part) : newHead;
+}
+
+/** The sketches that a query combines, in an order that is the same at all replicas. */
+function sketchesOf(slots: Slots, head: number): Buckets[] {
+  const parts = partsOf<Buckets>(slots, head);
+  const sketches = ownersInOrder(slots, parts).map((actor) => parts.get(actor) as Buckets);
+  if (sketches.every(({ undone }) => undone === undefined)) return sketches;
+  return [withoutUndone(sketches)].filter(({ used }) => used > 0);
+}
+
 /**
  * The values at the given quantiles (0 to 1, ascending): for each, the value at the nearest rank.
  * Undefined if there are no values.
  */
 export function valuesAt(slots: Slots, head: number, points: readonly number[]): number[] | undefined {
-  const total = summary(slots, head);
+  const sketches = sketchesOf(slots, head);
+  const total = summaryOf(sketches);
   if (total === undefined) return undefined;
   const { count, min, max } = total;
-  const sketches = [...partsOf<Buckets>(slots, head).values()];
   const ranks = points.map((point) => nearestRank(point, count));
   // The first and the last rank return the exact minimum and maximum. Any other rank returns the representative value
   // of its bucket, clamped to that range.
@@ -129,11 +169,13 @@ export function valuesAt(slots: Slots, head: number, points: readonly number[]):
 
 /** Count, sum, minimum and maximum over all actors; undefined if there are no values. */
 export function summary(slots: Slots, head: number): Summary | undefined {
-  const sketches = partsOf<Buckets>(slots, head);
-  if (sketches.size === 0) return undefined;
+  return summaryOf(sketchesOf(slots, head));
+}
+
+function summaryOf(sketches: readonly Buckets[]): Summary | undefined {
+  if (sketches.length === 0) return undefined;
   let [count, sum, min, max] = [0, 0, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY];
-  for (const actor of ownersInOrder(slots, sketches)) {
-    const sketch = sketches.get(actor) as Buckets;
+  for (const sketch of sketches) {
     count += sketch.total;
     sum += sketch.sum;
     min = Math.min(min, sketch.min);
@@ -147,14 +189,14 @@ export function summary(slots: Slots, head: number): Summary | undefined {
  * reproduces the quantiles, the minimum and the maximum.
  */
 export function histogram(slots: Slots, head: number): [value: number, times: number][] {
-  const total = summary(slots, head);
+  const sketches = sketchesOf(slots, head);
+  const total = summaryOf(sketches);
   if (total === undefined) return [];
   const counts = new Map<number, number>();
   const addTo = (key: number, n: number): void => {
     counts.set(key, (counts.get(key) ?? 0) + n);
   };
-  for (const sketch of partsOf<Buckets>(slots, head).values())
-    for (let i = 0; i < sketch.used; i++) addTo(sketch.key(i), sketch.count(i));
+  for (const sketch of sketches) for (let i = 0; i < sketch.used; i++) addTo(sketch.key(i), sketch.count(i));
   if (total.count === 1) return [[total.min, 1]];
   // The minimum and the maximum are listed separately with their exact values, so take them out of their buckets.
   for (const value of [total.min, total.max]) addTo(keyOf(value), -1);

@@ -54,6 +54,8 @@ export class Table {
   floorItem = '';
   /** The sum of `itemBytes` of all items. */
   bytes = 0;
+  /** The counts that the writer has taken back, from its own table or from that of another. */
+  undone: Table | undefined;
   readonly #items = new Map<string, TrackedItem>();
   /** A min-heap of the items, to find the next one to replace. Built on demand, and discarded by merges. */
   #heap: TrackedItem[] | undefined;
@@ -118,6 +120,7 @@ export class Table {
   join(other: Table): void {
     this.raiseFloor(other.floorCount, other.floorItem);
     for (const tracked of other.values()) this.mergeItem(tracked);
+    if (other.undone !== undefined) (this.undone ??= new Table()).join(other.undone);
     this.total = Math.max(this.total, other.total);
     this.dot = Math.max(this.dot, other.dot);
   }
@@ -125,17 +128,19 @@ export class Table {
   copy(): Table {
     const copy = this.withoutItems();
     copy.bytes = this.bytes;
+    copy.undone = this.undone?.copy();
     for (const tracked of this.#items.values()) copy.#items.set(tracked.item, { ...tracked });
     return copy;
   }
 
-  /** A copy of the dot, the total and the floor. */
+  /** A copy of the dot, the total and the floor, also of the undone counts. */
   withoutItems(): Table {
     const copy = new Table();
     copy.dot = this.dot;
     copy.total = this.total;
     copy.floorCount = this.floorCount;
     copy.floorItem = this.floorItem;
+    copy.undone = this.undone?.withoutItems();
     return copy;
   }
 
@@ -230,7 +235,9 @@ export function largestOf(tables: readonly Table[], n: number): Estimate[] {
   let best: Estimate[] = [];
   /** The last of `best` when it was cut to `n` items. */
   let cutoff: Estimate | undefined;
-  for (const estimate of tables.length === 1 ? (tables[0] as Table).values() : estimatesOf(tables)) {
+  const undone = tables.flatMap((table) => table.undone ?? []);
+  const added = tables.length === 1 ? (tables[0] as Table).values() : estimatesOf(tables);
+  for (const estimate of undone.length === 0 ? added : without(added, undone)) {
     if (cutoff !== undefined && byRank(estimate, cutoff) > 0) continue;
     if (best.push(estimate) <= 2 * n) continue;
     best = best.sort(byRank).slice(0, n);
@@ -240,6 +247,18 @@ export function largestOf(tables: readonly Table[], n: number): Estimate[] {
     .sort(byRank)
     .slice(0, n)
     .map(({ item, count, error }) => ({ item, count, error }));
+}
+
+/** Subtracts the least that was undone of each item. What else may have been undone adds to its error. */
+function* without(estimates: Iterable<Estimate>, undone: readonly Table[]): Iterable<Estimate> {
+  for (let { item, count, error } of estimates) {
+    for (const table of undone) {
+      const taken = table.get(item) ?? { count: table.floorCount, error: table.floorCount };
+      count -= taken.count - taken.error;
+      error += taken.error;
+    }
+    if (count > 0) yield { item, count, error: Math.min(error, count) };
+  }
 }
 
 function estimatesOf(tables: readonly Table[]): Iterable<Estimate> {

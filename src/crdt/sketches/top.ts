@@ -7,9 +7,9 @@
  * as its `error`. The last replaced item and its count are the table's *floor*. Example: a full table has `a` 5 and `b`
  * 3. Counting `c` replaces `b`: `c` has count 4 and error 3, and the floor is (3, `b`).
  *
- * The number of tracked items is a setting of each writer and not part of the replicated state. The sketch can only be
- * deleted as a whole (sketch.ts).
- * Not guaranteed: removing single items and counting down.
+ * The number of tracked items is a setting of each writer and not part of the replicated state. Users can delete the
+ * sketch only as a whole (sketch.ts). To take a duplicate back, an actor counts its item in a second table of its part,
+ * which queries subtract. So all counts only grow.
  * Cost: one table per actor; a query reads every tracked item, up to 0.3 µs each.
  *
  * A state is passed as `slots` and `head` (slots.ts). Writes also take an `actor` and a `dot`, and return the new head.
@@ -39,6 +39,30 @@ const MIN_ITEM_BYTES = 3;
 /** `canonicalInSteps` yields each time it has encoded this many bytes of items, as measured by `itemBytes`. */
 const BYTES_PER_STEP = 64 << 10;
 
+/** In place of a total, it announces the undone counts of a part, and then its own. */
+const HAS_UNDONE = LARGE_SUM + 1;
+
+function writePart(part: Table, w: Writer, sinceDot: number): void {
+  if (part.undone !== undefined) {
+    w.uint(HAS_UNDONE);
+    writeTable(part.undone, w, sinceDot);
+  }
+  writeTable(part, w, sinceDot);
+}
+
+function readPart(r: Reader, dot: number): Table {
+  const first = r.uint();
+  const undone = first === HAS_UNDONE ? readTable(r, dot, r.uint()) : undefined;
+  const part = readTable(r, dot, undone === undefined ? first : r.uint());
+  part.undone = undone;
+  return part;
+}
+
+/** The table of a part, and perhaps that of its undone counts. */
+function tablesIn(part: Table): Table[] {
+  return part.undone === undefined ? [part] : [part, part.undone];
+}
+
 /** Encodes a table with the items that changed after `sinceDot`. */
 function writeTable(table: Table, w: Writer, sinceDot: number): void {
   writeHeader(table, w);
@@ -60,11 +84,11 @@ function writeItem({ item, count, error }: Estimate, w: Writer): void {
   w.uint(error);
 }
 
-/** Decodes the output of `writeTable`. All items get `dot`, the table's last dot. Errors: MALFORMED_MESSAGE. */
-function readTable(r: Reader, dot: number): Table {
+/** Decodes the output of `writeTable`, after the total. All items get `dot`, the table's last dot. Errors: MALFORMED_MESSAGE. */
+function readTable(r: Reader, dot: number, total: number): Table {
   const table = new Table();
   table.dot = dot;
-  table.total = r.uint();
+  table.total = total;
   table.raiseFloor(r.uint(), r.string(MAX_TOP_ITEM_BYTES));
   if (table.total > LARGE_SUM) throw new MerganserError('MALFORMED_MESSAGE', 'the total of a table is out of range');
   const items = r.count(MIN_ITEM_BYTES);
@@ -87,11 +111,13 @@ function readTable(r: Reader, dot: number): Table {
 const tableType = singleWriter<Table>({
   // At least one byte each: actor, dot, total, the floor's count, the floor's item, and the number of items.
   minBytes: 6,
-  write: writeTable,
-  read: readTable,
-  canonical(table, w) {
-    writeHeader(table, w);
-    for (const tracked of [...table.values()].sort(byName)) writeItem(tracked, w);
+  write: writePart,
+  read: readPart,
+  canonical(part, w) {
+    for (const table of tablesIn(part)) {
+      writeHeader(table, w);
+      for (const tracked of [...table.values()].sort(byName)) writeItem(tracked, w);
+    }
   },
 });
 
@@ -116,9 +142,9 @@ type Size = Pick<Table, 'bytes' | 'size'>;
 
 function sizeOfAll(tables: Iterable<Table>, others?: Size): Size {
   const sum = { bytes: others?.bytes ?? 0, size: others?.size ?? 0 };
-  for (const { bytes, size } of tables) {
-    sum.bytes += bytes;
-    sum.size += size;
+  for (const { bytes, size, undone } of tables) {
+    sum.bytes += bytes + (undone?.bytes ?? 0);
+    sum.size += size + (undone?.size ?? 0);
   }
   return sum;
 }
@@ -132,7 +158,8 @@ interface TableCopy {
   readonly actor: number;
   /** The table without its items. */
   readonly header: Table;
-  readonly items: TrackedItem[];
+  /** Those of each of `tablesIn(header)`. */
+  readonly items: readonly TrackedItem[][];
 }
 
 /** Copies the tables and items that changed after `since`, sorted by the names of their actors. */
@@ -142,7 +169,9 @@ function copyTables(slots: Slots, head: number, since?: VersionVector): TableCop
     const table = tables.get(actor) as Table;
     const sinceDot = since?.get(actor) ?? 0;
     if (table.dot <= sinceDot) return [];
-    const items = [...table.values()].filter(({ dot }) => dot > sinceDot).map((tracked) => ({ ...tracked }));
+    const items = tablesIn(table).map((one) =>
+      [...one.values()].filter(({ dot }) => dot > sinceDot).map((tracked) => ({ ...tracked })),
+    );
     return { actor, header: table.withoutItems(), items };
   });
 }
@@ -181,15 +210,16 @@ function* piecesOf(tables: readonly TableCopy[], pieceBytes: number): Generator<
   let bytes = 0;
   for (const { actor, header, items } of tables) {
     piece.set(actor, header.copy());
-    for (const tracked of items) {
-      if (bytes >= pieceBytes) {
-        yield piece;
-        piece = new Map([[actor, header.copy()]]);
-        bytes = 0;
+    for (const [i, some] of items.entries())
+      for (const tracked of some) {
+        if (bytes >= pieceBytes) {
+          yield piece;
+          piece = new Map([[actor, header.copy()]]);
+          bytes = 0;
+        }
+        (tablesIn(piece.get(actor) as Table)[i] as Table).mergeItem(tracked);
+        bytes += itemBytes(tracked.item);
       }
-      (piece.get(actor) as Table).mergeItem(tracked);
-      bytes += itemBytes(tracked.item);
-    }
   }
   return piece;
 }
@@ -203,13 +233,15 @@ function* writeCanonical(slots: Slots, head: number, w: Writer): Steps<void> {
   let bytes = 0;
   for (const { actor, header, items } of copyTables(slots, head)) {
     writeActor(slots, actor, w);
-    writeHeader(header, w);
-    for (const tracked of yield* sortInSteps(items, byName)) {
-      writeItem(tracked, w);
-      bytes += itemBytes(tracked.item);
-      if (bytes < BYTES_PER_STEP) continue;
-      bytes = 0;
-      yield;
+    for (const [i, table] of tablesIn(header).entries()) {
+      writeHeader(table, w);
+      for (const tracked of yield* sortInSteps(items[i] as TrackedItem[], byName)) {
+        writeItem(tracked, w);
+        bytes += itemBytes(tracked.item);
+        if (bytes < BYTES_PER_STEP) continue;
+        bytes = 0;
+        yield;
+      }
     }
   }
 }
@@ -235,6 +267,24 @@ export function add(
   table.add(item, n, capacity, dot);
   const newHead = recordWrite(slots, head, actor, dot);
   return existing === undefined ? addPart(slots, newHead, actor, table) : newHead;
+}
+
+/**
+ * Takes back an `add` of any actor. The table for that may have as many items as all others together, so it drops one
+ * only if another table has. Errors: as `add`.
+ */
+export function undo(slots: Slots, head: number, actor: number, dot: number, item: string, n: number): number {
+  const parts = partsOf<Table>(slots, head);
+  const existing = parts.get(actor);
+  if ((existing?.undone?.total ?? 0) + n > LARGE_SUM)
+    throw new MerganserError('COUNTER_OVERFLOW', `a region can take back up to ${LARGE_SUM}`);
+  const part = existing ?? new Table();
+  const undone = (part.undone ??= new Table());
+  const tracked = [...parts.values()].reduce((sum, { size }) => sum + size, 0);
+  undone.add(item, n, Math.min(MAX_TOP_ITEMS, Math.max(1, undone.size, tracked)), dot);
+  part.dot = dot;
+  const newHead = recordWrite(slots, head, actor, dot);
+  return existing === undefined ? addPart(slots, newHead, actor, part) : newHead;
 }
 
 /** Whether `add` would make the tables of all actors together grow beyond `maxBytes`. */
@@ -263,8 +313,8 @@ export function largest(slots: Slots, head: number, n: number): Estimate[] {
 /** The total of all counts. */
 export function total(slots: Slots, head: number): number {
   let sum = 0;
-  for (const table of partsOf<Table>(slots, head).values()) sum += table.total;
-  return sum;
+  for (const table of partsOf<Table>(slots, head).values()) sum += table.total - (table.undone?.total ?? 0);
+  return Math.max(0, sum);
 }
 
 export const top: Crdt = {

@@ -1,4 +1,7 @@
-/** What each write of a built-in type means for ids and for the order of a client's writes. One without a row fails the build. */
+/**
+ * How each write of a built-in type counts once, and what it means for the order of a client's writes. A type or a write
+ * without a row fails the build.
+ */
 import type { BuiltIn } from '../../crdt/crdt.js';
 import type { Schema } from '../../crdt/schema.js';
 import { CODES, Op, type StoreWrite } from '../../protocol/methods.js';
@@ -6,9 +9,18 @@ import { CODES, Op, type StoreWrite } from '../../protocol/methods.js';
 /** The operands that name a place within the key: none, `name`, `value`, both, or the fields of a change. */
 export type Address = 'key' | 'name' | 'element' | 'element of field' | 'fields';
 
+/**
+ * What becomes of a write that two nodes have executed:
+ *
+ *   undone       its handle notes an effect, which one of the nodes takes back (store/features/ids/undoing/)
+ *   idempotent   both executions together leave the same value as one
+ *   share        it belongs to the client's session, which counts at one node (service/session.ts)
+ *   taken        each execution hands out a result, so it takes no id
+ */
+type Duplicate = 'undone' | 'idempotent' | 'share' | 'taken';
+
 export interface WriteKind {
-  /** Whether a duplicate's amounts can be taken back (store/features/ids). */
-  readonly isReversible?: true;
+  readonly duplicate: Duplicate;
   /** The operand that is an amount. Two writes with one id must agree in it. */
   readonly amount?: 'n' | 'at';
   /** The place that it overwrites or removes, so that it supersedes its client's earlier writes there. */
@@ -25,38 +37,40 @@ type Table = { readonly [Type in BuiltIn]: Readonly<Record<keyof Schema[Type]['w
   readonly store: Readonly<Record<StoreWrite, WriteKind>>;
 };
 
-const PLAIN: WriteKind = {};
-const ADDS: WriteKind = { isReversible: true, amount: 'n' };
+const IDEMPOTENT: WriteKind = { duplicate: 'idempotent' };
+const SHARE: WriteKind = { duplicate: 'share' };
+const APPENDS: WriteKind = { duplicate: 'undone' };
+const ADDS: WriteKind = { duplicate: 'undone', amount: 'n' };
 /** It can empty its key, whose expiry must then not return to the client's next write (ids/repairs/write-order.ts). */
-const EMPTIES: WriteKind = { isRemoval: true };
-const overwrites = (address: Address): WriteKind => ({ address });
-const removes = (address: Address): WriteKind => ({ address, isRemoval: true });
+const EMPTIES: WriteKind = { ...IDEMPOTENT, isRemoval: true };
+const overwrites = (address: Address): WriteKind => ({ ...IDEMPOTENT, address });
+const removes = (address: Address): WriteKind => ({ ...EMPTIES, address });
 
 const TABLE: Table = {
   store: {
     delete: removes('key'),
-    transaction: { isReversible: true, leavesVersions: true, writesOtherKeys: true },
-    expire: { leavesVersions: true },
+    transaction: { duplicate: 'undone', leavesVersions: true, writesOtherKeys: true },
+    expire: { ...IDEMPOTENT, leavesVersions: true },
     setDocument: overwrites('key'),
     updateDocument: overwrites('fields'),
-    declareCollection: PLAIN,
-    take: { leavesVersions: true, writesOtherKeys: true },
-    stateSum: PLAIN,
-    lease: PLAIN,
+    declareCollection: IDEMPOTENT,
+    take: { duplicate: 'taken', leavesVersions: true, writesOtherKeys: true },
+    stateSum: SHARE,
+    lease: IDEMPOTENT,
     joinLeased: overwrites('name'),
     leaveLeased: removes('element'),
-    requestRights: PLAIN,
+    requestRights: IDEMPOTENT,
   },
   counter: {
     increment: { ...ADDS, supersedesSums: true },
-    take: { ...EMPTIES, supersedesSums: true },
+    take: { ...EMPTIES, duplicate: 'taken', supersedesSums: true },
     reset: EMPTIES,
     delete: EMPTIES,
   },
-  gauge: { add: PLAIN, set: PLAIN },
+  gauge: { add: { ...SHARE, amount: 'n' }, set: SHARE },
   register: { set: overwrites('key'), increment: ADDS, delete: removes('key') },
   set: { add: overwrites('element'), delete: removes('element'), clear: removes('key') },
-  log: { append: { isReversible: true }, clear: EMPTIES, raiseCap: PLAIN },
+  log: { append: APPENDS, clear: EMPTIES, raiseCap: IDEMPOTENT },
   window: { add: ADDS, clear: EMPTIES },
   flag: { enable: overwrites('key'), disable: removes('key') },
   map: {
@@ -69,51 +83,52 @@ const TABLE: Table = {
     delete: removes('element'),
     clear: removes('key'),
     assign: overwrites('fields'),
-    expire: PLAIN,
-    expireAt: PLAIN,
-    persist: PLAIN,
+    expire: IDEMPOTENT,
+    expireAt: IDEMPOTENT,
+    persist: IDEMPOTENT,
   },
   sorted: { set: overwrites('name'), increment: ADDS, delete: removes('element'), clear: removes('key') },
   bounded: {
     increment: ADDS,
     decrement: ADDS,
-    transfer: PLAIN,
-    transferUp: PLAIN,
-    recover: PLAIN,
-    recoverUp: PLAIN,
-    raiseMax: PLAIN,
-    lowerMin: PLAIN,
+    // These move rights, and leave the value as it is.
+    transfer: IDEMPOTENT,
+    transferUp: IDEMPOTENT,
+    recover: IDEMPOTENT,
+    recoverUp: IDEMPOTENT,
+    raiseMax: IDEMPOTENT,
+    lowerMin: IDEMPOTENT,
     delete: EMPTIES,
     forceDelete: EMPTIES,
   },
-  presence: { join: PLAIN, leave: removes('element') },
-  doc: { apply: PLAIN, delete: EMPTIES },
-  unique: { add: PLAIN, clear: EMPTIES },
-  quantiles: { add: PLAIN, clear: EMPTIES },
-  top: { add: PLAIN, clear: EMPTIES },
-  peak: { report: PLAIN, clear: EMPTIES },
+  presence: { join: SHARE, leave: { ...removes('element'), ...SHARE } },
+  doc: { apply: IDEMPOTENT, delete: EMPTIES },
+  unique: { add: IDEMPOTENT, clear: EMPTIES },
+  quantiles: { add: { ...ADDS, amount: 'at' }, clear: EMPTIES },
+  top: { add: ADDS, clear: EMPTIES },
+  peak: { report: IDEMPOTENT, clear: EMPTIES },
   list: {
-    append: PLAIN,
-    prepend: PLAIN,
-    insertBefore: PLAIN,
-    insertAfter: PLAIN,
-    set: PLAIN,
+    append: APPENDS,
+    prepend: APPENDS,
+    insertBefore: APPENDS,
+    insertAfter: APPENDS,
+    set: IDEMPOTENT,
     delete: EMPTIES,
     clear: EMPTIES,
   },
-  stream: { append: PLAIN, trim: EMPTIES, delete: EMPTIES, clear: EMPTIES },
+  stream: { append: APPENDS, trim: EMPTIES, delete: EMPTIES, clear: EMPTIES },
 };
 
 /** All rows have one shape, because each write reads some. */
 const BY_CODE: readonly Partial<Record<keyof WriteKind, unknown>>[] = rowsByCode();
 
 function rowsByCode(): Record<keyof WriteKind, unknown>[] {
-  const kinds = Array.from({ length: CODES }, () => PLAIN);
+  const kinds = Array.from({ length: CODES }, () => IDEMPOTENT);
   for (const [type, writes] of Object.entries(TABLE))
     for (const [method, kind] of Object.entries<WriteKind>(writes))
       kinds[(Op[type as keyof Table] as Record<string, number>)[method] as number] = kind;
-  return kinds.map(({ isReversible, amount, address, isRemoval, leavesVersions, writesOtherKeys, supersedesSums }) => ({
-    isReversible,
+  return kinds.map(({ duplicate, amount, address, isRemoval, leavesVersions, writesOtherKeys, supersedesSums }) => ({
+    duplicate,
     amount,
     address,
     isRemoval,
@@ -123,13 +138,13 @@ function rowsByCode(): Record<keyof WriteKind, unknown>[] {
   }));
 }
 
-/** The writes of an application's own types are plain. */
+/** The writes of an application's own types are not undone. */
 export function kindOfWrite(code: number): WriteKind {
   return BY_CODE[code] as WriteKind;
 }
 
 export function canBeTakenBack(code: number): boolean {
-  return kindOfWrite(code).isReversible === true;
+  return kindOfWrite(code).duplicate === 'undone';
 }
 
 export function mayOverwrite(code: number): boolean {

@@ -6,10 +6,24 @@ import { SCHEMA } from '../../crdt/schema.js';
 import type { OperationRecorder, WriteOperation } from './write-operations.js';
 
 /** These numbers are stored. */
-export const EffectKind = { counter: 1, register: 2, score: 3, window: 4, log: 5, bounded: 6 } as const;
+export const EffectKind = {
+  counter: 1,
+  register: 2,
+  score: 3,
+  window: 4,
+  log: 5,
+  bounded: 6,
+  list: 7,
+  stream: 8,
+  quantiles: 9,
+  top: 10,
+} as const;
 type Kind = (typeof EffectKind)[keyof typeof EffectKind];
 
-/** A field or member, the start of a bucket, the time of an entry, or the generation of a bounded counter. */
+/**
+ * A field, member or item, the name of an entry or its time, the start of a bucket, a value of quantiles, or the
+ * generation of a bounded counter.
+ */
 type Place = string | number | null;
 
 /** A decimal amount is a text. */
@@ -23,6 +37,8 @@ export class Effects {
   readonly isTrial: boolean;
   /** Overwrites after this dot are unknown to the other execution, so only one side's increments will show. */
   sinceDot: number;
+  /** Whether the write has popped from a list. It may then append what it got, which differs between executions. */
+  hasPopped = false;
   readonly #replica: Replica;
 
   constructor(replica: Replica, recorder?: OperationRecorder, isTrial = false) {
@@ -57,20 +73,21 @@ export class Effects {
   }
 
   /** Call it right after the change of the cell, whose dot it takes. */
-  note(kind: Kind, cell: number, amount: number | string, place?: number): void {
+  note(kind: Kind, cell: number, amount: number | string, place?: number | string): void {
     const { cells, self, slots } = this.#replica;
     const key = cells.name(this.#replica.keyCellOf(cell));
     if (isReservedName(key)) return;
     const at = place ?? (cells.isChild(cell) ? cells.name(cell) : null);
     if (this.recorder !== undefined) this.noteOperation(kind, key, at, amount);
     const head = cells.head(cell);
+    if (this.hasPopped && (kind === EffectKind.list || kind === EffectKind.stream)) return;
     if (kind === EffectKind.register && overwriteDotOf(slots, head, self) > this.sinceDot) return;
     this.list.push([kind, key, at, slots.dot(slots.find(head, self)), amount]);
   }
 }
 
 function operationOf(kind: Kind, key: string, name: string | undefined, amount: number): WriteOperation {
-  const { bounded, counter, log, map, register, sorted, window } = SCHEMA;
+  const { bounded, counter, list, log, map, quantiles, register, sorted, stream, top, window } = SCHEMA;
   switch (kind) {
     case EffectKind.counter:
     case EffectKind.register: {
@@ -85,6 +102,14 @@ function operationOf(kind: Kind, key: string, name: string | undefined, amount: 
       return { code: bounded.writes[amount < 0 ? 'decrement' : 'increment'].code, key, amount: Math.abs(amount) };
     case EffectKind.log:
       return { code: log.writes.append.code, key };
+    case EffectKind.list:
+      return { code: list.writes.append.code, key };
+    case EffectKind.stream:
+      return { code: stream.writes.append.code, key };
+    case EffectKind.quantiles:
+      return { code: quantiles.writes.add.code, key, amount };
+    case EffectKind.top:
+      return { code: top.writes.add.code, key, name, amount };
   }
 }
 

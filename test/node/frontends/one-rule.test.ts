@@ -145,3 +145,22 @@ it('an overwrite over HTTP opens no session, and its retry passes the condition 
   await expect(create('second')).rejects.toMatchObject({ status: 412 });
   expect(node.parts.engine.reservedNames('session/')).toEqual([]);
 });
+
+it('regions that are cut apart keep one of the items that Redis adds, but each one that it moves', async () => {
+  const regions = await twoRegions();
+  const { us, eu, link, synchronised } = regions;
+  await synchronised();
+  link.cut();
+  for (const [i, node] of [us, eu].entries()) {
+    await redis(node, 'add', 'RPUSH list a b', 'XADD stream * order 7');
+    node.store.list('jobs').append(`job ${i}`);
+    await redis(node, 'move', 'LMOVE jobs running LEFT RIGHT');
+  }
+  await healed(regions);
+  const { store } = us;
+  expect([store.list('list').values(), store.stream('stream').size(), store.list('running').size()]).toEqual([
+    ['a', 'b'],
+    1,
+    2,
+  ]);
+});

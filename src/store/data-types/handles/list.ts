@@ -17,6 +17,7 @@ import * as type from '../../../crdt/containers/list.js';
 import type { Access } from '../../writes/access.js';
 import { NO_CELL } from '../../replica/cells/cells.js';
 import { OrderedValues } from './ordered-values.js';
+import { EffectKind } from '../../writes/effects.js';
 import { pushItem } from '../../writes/elements/element-writes.js';
 import type { Listing } from './listing.js';
 
@@ -137,6 +138,8 @@ export class List<T = unknown> extends OrderedValues {
    * the two neighbours. The unique number keeps concurrent insertions at the same index apart.
    */
   #insert(index: number, value: Storable): void {
-    this.writeValue(positionBetween(this.nameAt(index - 1), this.nameAt(index), this.newUniqueNumber()), value);
+    const id = positionBetween(this.nameAt(index - 1), this.nameAt(index), this.newUniqueNumber());
+    this.writeValue(id, value);
+    this.access.effects?.note(EffectKind.list, this.elementCell(id), 1);
   }
 }

@@ -16,6 +16,7 @@ import * as type from '../../../crdt/sketches/quantiles.js';
 import type { Access } from '../../writes/access.js';
 import type { ExpiryOptions } from '../../../base/expiry-time.js';
 import { NO_CELL } from '../../replica/cells/cells.js';
+import { EffectKind } from '../../writes/effects.js';
 import { Handle } from './handle.js';
 
 export class Quantiles extends Handle {
@@ -37,7 +38,9 @@ export class Quantiles extends Handle {
     // write.
     if (n > LARGE_SUM) throw new MerganserError('COUNTER_OVERFLOW', `a region can count up to ${LARGE_SUM}`);
     const { slots, self } = this.access.replica;
-    this.access.mutateActive(this.writableCell(), (head, dot) => type.add(slots, head, self, dot, value, n));
+    const cell = this.writableCell();
+    this.access.mutateActive(cell, (head, dot) => type.add(slots, head, self, dot, value, n));
+    this.access.effects?.note(EffectKind.quantiles, cell, n, value);
   }
 
   /**

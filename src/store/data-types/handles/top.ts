@@ -16,6 +16,7 @@ import * as crdt from '../../../crdt/sketches/top.js';
 import type { Access } from '../../writes/access.js';
 import type { ExpiryOptions } from '../../../base/expiry-time.js';
 import { NO_CELL } from '../../replica/cells/cells.js';
+import { EffectKind } from '../../writes/effects.js';
 import { Handle } from './handle.js';
 
 export interface TopOptions {
@@ -50,6 +51,7 @@ export class Top extends Handle {
     if (crdt.wouldExceed(slots, cells.head(cell), self, text, this.#maxItems, this.maxCellBytes))
       throw this.tooLarge('clear it, track fewer or shorter items');
     this.access.mutateActive(cell, (head, dot) => crdt.add(slots, head, self, dot, text, n, this.#maxItems));
+    this.access.effects?.note(EffectKind.top, cell, n, text);
   }
 
   /**

@@ -6,6 +6,7 @@ import { compareSpans, decodeSpan, type Span, spanOf } from '../../../base/span.
 import type { Storable } from '../../../base/value.js';
 import * as registers from '../../../crdt/register/register.js';
 import { FIRST_ID, idOfSortKey, laterOf, newSortKey, sortKeyOf } from '../../../crdt/containers/stream-id.js';
+import { EffectKind } from '../effects.js';
 import { putItem, removeRange } from './element-writes.js';
 import type { Elements } from './elements.js';
 import { METADATA_BYTE } from '../../../crdt/containers/stream.js';
@@ -120,6 +121,8 @@ export function addEntry(stream: Elements, value: Storable | Writer, id: string 
       : spanOf(sortKeyOf(id));
   if (next === undefined || (id !== undefined && compareSpans(next, last) <= 0)) return false;
   putItem(stream, next, value, time);
+  // Under a given identifier, all executions of a write have added the same entry.
+  if (id === undefined) stream.access.effects?.note(EffectKind.stream, stream.cell, 1);
   return true;
 }
 

@@ -18,7 +18,13 @@ import { list as listType } from '../../../../crdt/containers/list.js';
 import { toStorable } from '../../../../base/value.js';
 import type { Elements } from '../../../../store/writes/elements/elements.js';
 import { commandsOn, currentText, replyValue } from '../containers/elements.js';
-import { pushItem, putItem, removeCurrent, removeRange } from '../../../../store/writes/elements/element-writes.js';
+import {
+  notePop,
+  pushItem,
+  putItem,
+  removeCurrent,
+  removeRange,
+} from '../../../../store/writes/elements/element-writes.js';
 import { compareSpans, decodeSpan, type Span } from '../../../../base/span.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 
@@ -203,6 +209,7 @@ function positions({ store, reply }: Context, request: Request): void {
 
 /** Replies with `count` elements, the outermost first, and removes them. The list must have that many. */
 function popItems(reply: ReplyWriter, list: Elements, end: End, count: number): void {
+  notePop(list);
   const from = end === 'left' ? 0 : list.size - count;
   list.selectRange(from, from + count, end === 'right');
   for (let i = 0; i < count; i++) replyValue(reply, list.next());
@@ -284,6 +291,7 @@ function blockingMove(arity: number, endsIn: (request: Request) => Ends): Comman
 function moveOne({ store, reply }: Context, source: Span | string, target: Span | string, [from, to]: Ends): boolean {
   const list = store.elements(listType.tag, source);
   if (!findEnd(list, from)) return false;
+  notePop(list);
   // The removal comes last, because the reply and the insertion can fail.
   replyValue(reply, list);
   const value = toStorable(list.copyOfValue());

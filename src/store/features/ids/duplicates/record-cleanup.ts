@@ -211,7 +211,7 @@ export class RecordCleanup {
     assert(first !== undefined, 'an empty queue is removed');
     // Reaching the middle takes time, so a long queue gives more at once.
     const excess = (excessBytes * weightOf(first)) / first.bytes;
-    let left = Math.min(MAX_BATCHES * BATCH, Math.max(least, queue.weight >> 6, excess));
+    let left = Math.min(MAX_BATCHES * BATCH, Math.max(least, queue.weight >> 6, excess), Math.ceil(queue.weight / 2));
     let toSkip = Math.floor((queue.weight - left) / 2);
     const found: IdRecord[] = [];
     for (const record of queue.oldestFirst()) {

@@ -28,7 +28,7 @@ export const KINDS: Readonly<Record<RecordKind, Declaration>> = {
   receipt: { code: 0, isIndexed: true, reader: 'duplicates', keys: 'effects', end: 'shrunk' },
   /** By a hash: the effects of a write that a client has sent before, its session and its number. */
   repetition: { code: 1, isIndexed: true, reader: 'duplicates', keys: 'effects', end: 'retained' },
-  /** The effects of a duplicate on bounded counters, which wait for rights. */
+  /** The effects of a duplicate on bounded counters, which wait for rights. Or on sketches, with their writer, until an upgrade. */
   debt: { code: 2, isIndexed: false, reader: 'duplicates', keys: 'effects', end: 'paid' },
   /** The hashes of receipts that no duplicate can meet any more. By a hash: those of one HTTP request, and its reply. */
   page: { code: 3, isIndexed: true, reader: 'duplicates', keys: 'none', end: 'met' },
