@@ -182,3 +182,17 @@ it('the log and the status name the keys with a forgotten scale', async () => {
   expect([node.status().scaleWarnings?.length, node.status().healthy]).toEqual([4, true]);
   expect((await run(['status', '--at', urlOf(node)])).out).toContain('"mixed" has the scale 2');
 });
+
+it('a window with the default keep refuses a shorter one, and takes a longer one', async () => {
+  const [node, other] = [await aNode(), await aNode()];
+  const db = await aClient(urlOf(node));
+  await db.window('calls').add(10);
+  const conflict = { code: 'CONFIG_CONFLICT', message: expect.stringContaining('keeps 90000000 ms, not 3600000 ms') };
+  await expect(db.window('calls', { keep: '1h' }).add(1)).rejects.toMatchObject(conflict);
+  other.store.window('calls', { keep: '1h' }).add(1);
+  const lines = exportKeys(engineOf(other.store), '');
+  await expect(importKeys(engineOf(node.store), lines, { replace: true, dryRun: false })).rejects.toThrow('keep');
+  expect([(await db.settings('calls'))?.keep, await db.window('calls').sum(0, 2 ** 50)]).toEqual([90_000_000, 10]);
+  await db.window('calls', { keep: '2d' }).add(1);
+  expect((await db.settings('calls'))?.keep).toBe(172_800_000);
+});
