@@ -38,7 +38,6 @@ export function describeNode(node: DetailedStatus): string {
     ...describePendingUploads(node),
     ...describeSnapshots(node.memory),
     ...describeSlowCommands(node.clients),
-    ...(node.scaleWarnings ?? []).map((warning) => `  warning: ${warning}`),
     ...(node.maxBandwidth === undefined ? [] : [`  at most ${formatBytes(node.maxBandwidth)} per second to each peer`]),
     ...describeCredentials(node.credentials),
     ...(node.ready && !node.complete ? [NEEDS_BOOTSTRAP] : []),

@@ -32,11 +32,20 @@ type Options<Type extends keyof OptionNames> = { readonly [Name in OptionNames[T
   readonly durableOnly?: boolean | undefined;
 };
 
-/** The setting that the option `raise` raises. */
-const RAISABLE: Readonly<Record<string, string>> = { log: 'cap', window: 'keep' };
+/** The settings that the option `raise` raises. */
+const RAISABLE: Readonly<Record<string, readonly string[]>> = {
+  counter: ['scale'],
+  log: ['cap'],
+  window: ['keep', 'scale'],
+};
 
 /** The options that are true or false. */
-export const SWITCHES: Readonly<Record<string, string>> = { log: 'raise', window: 'raise', bounded: 'durableOnly' };
+export const SWITCHES: Readonly<Record<string, string>> = {
+  counter: 'raise',
+  log: 'raise',
+  window: 'raise',
+  bounded: 'durableOnly',
+};
 
 /** The smallest and the largest value of each option. */
 export const RANGES: { readonly [Type in keyof OptionNames]: Readonly<Record<OptionNames[Type], Range>> } = {
@@ -60,12 +69,8 @@ export function checkRanges<Type extends keyof OptionNames>(type: Type, options:
   for (const [name, value] of Object.entries(checkKnown(options, known as never))) {
     if (value === undefined) continue;
     if (name !== SWITCHES[type]) checkWhole(name, value, ...(ranges[name] as Range));
-    else if (
-      checkBoolean(name, value) &&
-      raisable !== undefined &&
-      (options as Record<string, unknown>)[raisable] === undefined
-    )
-      throw new MerganserError('BAD_ARGUMENT', `raise needs the new ${raisable}`);
+    else if (checkBoolean(name, value) && raisable?.every((one) => !(options as Record<string, unknown>)[one]))
+      throw new MerganserError('BAD_ARGUMENT', `raise needs the new ${raisable.join(' or ')}`);
   }
   if (!IN_PAGE && Object.isFrozen(options)) lastValid.set(type, options);
   return options;

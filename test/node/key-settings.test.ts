@@ -10,7 +10,6 @@ import { engineOf } from '../../src/store/engine.js';
 import { isImportable } from '../../src/store/api/export/plain-key.js';
 import { RawClient } from './frontends/redis/raw-client.js';
 import { aClient, aNode, urlOf } from './nodes.js';
-import { silentLog } from '../../src/node/runtime/log.js';
 import { run } from '../cli/run.js';
 
 type Options = Record<string, number | boolean>;
@@ -159,28 +158,6 @@ it.each([1, 4])('every interface raises, shows and respects settings, with %i pa
   expect(String(await redis.call('MG.WINDOW.TODAY', 'w', 'America/New_York'))).toMatch('within a bucket');
   expect(String(await redis.call('MG.WINDOW.SUM', 'w', '900000'))).toMatch('buckets of 1d');
   expect((await fetch(`${url}/v1/windows/w?today=America/New_York`)).status).toBe(400);
-});
-
-it('the log and the status name the keys with a forgotten scale', async () => {
-  const warned: unknown[] = [];
-  const node = await aNode({ log: { ...silentLog, warn: ({ key }: { key?: string }) => key && warned.push(key) } });
-  const db = await aClient(urlOf(node));
-  await Promise.all([db.counter('late').increment(5), db.window('late window').add(5)]);
-  for (const key of ['late', 'mixed', 'in a transaction', 'meant']) await db.counter(key, { scale: 2 }).increment(0.5);
-  for (const key of ['late window', 'mixed window']) await db.window(key, { scale: 2 }).add(0.5);
-  await Promise.all([
-    db.counter('mixed').increment(),
-    db.counter('mixed').increment(),
-    db.window('mixed window').add(),
-  ]);
-  await db.transaction((tx) => tx.counter('in a transaction').increment());
-  await Promise.all([db.counter('meant', { scale: 0 }).increment(), db.counter('plain').increment()]);
-  await (await RawClient.open(urlOf(node))).call('INCR', 'meant');
-  expect(warned).toEqual(['late', 'late window', 'mixed', 'mixed window', 'in a transaction']);
-  expect(await db.counter('mixed', { scale: 2 }).value()).toBe(0.52);
-  await db.delete('late');
-  expect([node.status().scaleWarnings?.length, node.status().healthy]).toEqual([4, true]);
-  expect((await run(['status', '--at', urlOf(node)])).out).toContain('"mixed" has the scale 2');
 });
 
 it('a window with the default keep refuses a shorter one, and takes a longer one', async () => {

@@ -340,7 +340,7 @@ describe('the scale of a counter', () => {
 
   it('stays if an increment in units creates the counter again during its removal', () => {
     const [us, eu] = removedAtOne(true);
-    eu.increment(KEY, 25);
+    eu.counter(KEY, { scale: 0 }).increment(25);
     eu.counter(KEY, CENTS).increment(1);
     replicate(eu, us);
     expect(us.counter(KEY, CENTS).value()).toBe(1.25);

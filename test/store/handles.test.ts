@@ -247,7 +247,7 @@ describe('a counter of decimals', () => {
     for (let i = 0; i < 10; i++) here.increment(0.1);
     there.decrement(0.7);
     lab.run(100);
-    expect([here.value(), there.value(), a.store.counter('revenue').value()]).toEqual([0.3, 0.3, 30]);
+    expect([here.value(), there.value(), a.store.counter('revenue', { scale: 0 }).value()]).toEqual([0.3, 0.3, 30]);
     expect(code(() => here.increment(0.001))).toBe('BAD_ARGUMENT');
     expect(a.store.keys()).toEqual(['revenue']);
   });
@@ -258,7 +258,7 @@ describe('a counter of decimals', () => {
     lab.run(100);
     const other = b.store.counter('revenue', { scale: 3 });
     expect([code(() => other.increment(1)), code(() => other.value())]).toEqual(['CONFIG_CONFLICT', 'CONFIG_CONFLICT']);
-    expect(b.store.counter('revenue').value()).toBe(100);
+    expect(b.store.counter('revenue', { scale: 0 }).value()).toBe(100);
     expect(code(() => b.store.counter('revenue', { scale: 10 }))).toBe('BAD_ARGUMENT');
   });
 
@@ -277,7 +277,7 @@ describe('a counter of decimals', () => {
       ]);
     }
     for (const { store } of [a, b]) expect([...store.replica.scaleConflicts.disputed]).toEqual([['revenue', [2, 3]]]);
-    expect(a.store.counter('revenue').value()).toBe(1650);
+    expect(a.store.counter('revenue', { scale: 0 }).value()).toBe(1650);
     b.store.counter('revenue', { scale: 2 }).reset();
     lab.run(100);
     two.increment(0.25);
@@ -326,7 +326,7 @@ describe('a counter of decimals', () => {
     const db = store();
     db.increment('large', Number.MAX_SAFE_INTEGER);
     const cells = db.replica.cells.end;
-    expect(code(() => db.counter('large', { scale: 2 }).increment(1))).toBe('COUNTER_OVERFLOW');
+    expect(code(() => db.counter('large', { scale: 2, raise: true }).increment(1))).toBe('COUNTER_OVERFLOW');
     expect(code(() => db.counter('k'.repeat(MAX_KEY_BYTES + 1), { scale: 2 }).increment(1))).toBe('KEY_TOO_LONG');
     expect([db.replica.cells.end, db.dot]).toEqual([cells, 1]);
   });

@@ -27,6 +27,7 @@ import { readEvents } from './event-reader.js';
 import { valueText } from './value-text.js';
 import { decodeFile } from '../../base/file-decoder.js';
 import type { ChangePage } from '../../protocol/changes.js';
+import type { KeySettings } from '../../store/api/key-settings.js';
 import { ANY_TIME, withProgress } from '../long-request.js';
 
 export interface DataFlags {
@@ -59,7 +60,8 @@ const STANDARD_INPUT = '-';
 
 /** Prints a key or one of its elements. Errors: NOT_FOUND. */
 export async function get(key: string, element: string | undefined, flags: DataFlags): Promise<void> {
-  await show(getRequest({ type: await existingType(key, flags), key, element }), flags);
+  const type = await existingType(key, flags);
+  await show(getRequest({ type, key, element }), await withStoredScale(type, key, flags));
 }
 
 /** Errors: NOT_FOUND. */
@@ -83,7 +85,7 @@ export async function increment(key: string, words: readonly string[], flags: Da
   const isElement = words.length > 1 || (words.length === 1 && Number.isNaN(Number(words[0])));
   const type = (await typeOf(key, flags)) ?? (isElement ? 'map' : 'counter');
   const operands = type === 'counter' && words.length === 0 ? ['1'] : words;
-  await write(callRequest(type, key, 'increment', operands), flags);
+  await write(callRequest(type, key, 'increment', operands), await withStoredScale(type, key, flags));
 }
 
 /** Deletes a key or one of its elements. Errors: NOT_FOUND. */
@@ -125,7 +127,7 @@ export async function watch(key: string, element: string | undefined, flags: Dat
     flags,
     '; to wait for it, name its type, as in --type counter, or end a prefix with *',
   );
-  await follow(getRequest({ type, key, element }), flags);
+  await follow(getRequest({ type, key, element }), await withStoredScale(type, key, flags));
 }
 
 /**
@@ -195,12 +197,13 @@ export interface CallWords {
 }
 
 /** Calls any method of a type, as in `merganser call counter visits increment 5`. Without a key, lists the methods. */
-export async function call({ type, key, method, operands }: CallWords, flags: DataFlags): Promise<void> {
+export async function call({ type, key, method, operands }: CallWords, given: DataFlags): Promise<void> {
   const builtIn = checkType(type);
   if (key === undefined) return listMethods(builtIn);
   if (method === undefined)
     throw new MerganserError('BAD_ARGUMENT', `name a method; merganser call ${type} lists them`);
   const dataRequest = callRequest(builtIn, key, method, operands);
+  const flags = await withStoredScale(builtIn, key, given);
   if (dataRequest.method === 'GET') return flags.watch === true ? follow(dataRequest, flags) : show(dataRequest, flags);
   if (flags.watch === true)
     throw new MerganserError('BAD_ARGUMENT', `--watch repeats a method that reads, but ${method} writes`);
@@ -224,13 +227,28 @@ async function existingType(key: string, flags: DataFlags, remedy = ''): Promise
 /** The type in `--type`, or else the type that the node reports; undefined if the key does not exist. */
 async function typeOf(key: string, flags: DataFlags): Promise<BuiltIn | undefined> {
   if (flags.type !== undefined) return checkType(flags.type);
+  const settings = await settingsOf(key, flags);
+  return settings && checkType(settings.type);
+}
+
+/** Undefined if the key does not exist. */
+async function settingsOf(key: string, flags: DataFlags): Promise<KeySettings | undefined> {
   try {
     const answer = await send({ method: 'GET', path: `/v1/keys/${encodeName(key)}` }, flags);
-    return checkType(((await answer.json()) as { type: string }).type);
+    return (await answer.json()) as KeySettings;
   } catch (error) {
     if (error instanceof MerganserError && error.code === 'NOT_FOUND') return undefined;
     throw error;
   }
+}
+
+/** Adds the scale of a counter or window to `--with`, unless that names one. */
+async function withStoredScale(type: BuiltIn, key: string, flags: DataFlags): Promise<DataFlags> {
+  const { with: given = [] } = flags;
+  if ((type !== 'counter' && type !== 'window') || given.some((one) => one.startsWith('scale='))) return flags;
+  // A token that may only write cannot ask. The node then refuses the request if the key has a scale.
+  const { scale = 0 } = (await settingsOf(key, flags).catch(() => undefined)) ?? {};
+  return scale === 0 ? flags : { ...flags, with: [...given, `scale=${scale}`] };
 }
 
 /** Prints the answer to a read. */

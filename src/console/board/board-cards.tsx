@@ -21,7 +21,7 @@ const SHARES = [0.5, 0.9, 0.99];
 /** Undefined unless the key is a single figure. */
 export function figureOf({ name, type, scale = 0 }: Item): Subscribe<number | string> | undefined {
   const figures: Readonly<Record<string, Subscribe<number | string>>> = {
-    counter: (db, to, options) => db.counter(name, { scale }).subscribe(to, options),
+    counter: (db, to, options) => db.counter(name, scale === 0 ? {} : { scale }).subscribe(to, options),
     gauge: (db, to, options) => db.gauge(name).subscribe(to, options),
     bounded: (db, to, options) => db.bounded(name).subscribe(to, options),
     peak: (db, to, options) => db.peak(name).subscribe((n) => to(n ?? '–'), options),

@@ -37,7 +37,8 @@ export function SingleWindow(item: Item): ReactNode {
 export function WindowPlot({ item, choice }: { readonly item: Item; readonly choice: RangeChoice }): ReactNode {
   const [{ name, scale = 0 }, { range }] = [item, choice];
   const { value: series, error } = useSubscription<Series>(
-    (db, listener, options) => db.window(name, { scale }).subscribe(listener, range.span, range.step, options),
+    (db, listener, options) =>
+      db.window(name, scale === 0 ? {} : { scale }).subscribe(listener, range.span, range.step, options),
     `${scale} ${range.name}`,
   );
   const misfit = misfitOf(item, range);

@@ -78,7 +78,6 @@ export function beginWrite(store: Engine, target: Target, operation: Operation, 
     return Bounded.requestRights(target.handle(store) as Bounded, operation.n);
   }
   const handle = target.handle(store);
-  if (code === Op.counter.increment || code === Op.window.add) target.noteAddition(store);
   // `addContent` is a separate function, because its closure would cost an allocation in every call of this one.
   return expiry !== undefined && addsContent(code)
     ? addContent(store, target, operation, call)

@@ -99,7 +99,6 @@ export class Service {
     this.identity = options.identity;
     this.timers = options.timers;
     this.log = options.log;
-    options.store.replica.scaleConflicts.warnings.onWarning = (key, message) => this.log.warn({ key }, message);
     this.internalErrors = options.internalErrors;
     this.connectionMemory = options.connectionMemory;
     this.access = options.access;

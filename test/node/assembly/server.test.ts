@@ -382,7 +382,7 @@ describe('a session', () => {
     const node = await aNode();
     const revenue = (await aClient(urlOf(node))).counter('revenue', { scale: 2 });
     await Promise.all([revenue.increment(0.1), revenue.increment(0.2)]);
-    expect([await revenue.value(), node.store.counter('revenue').value()]).toEqual([0.3, 30]);
+    expect([await revenue.value(), node.store.counter('revenue', { scale: 0 }).value()]).toEqual([0.3, 30]);
     await expect(revenue.increment(0.001)).rejects.toMatchObject({ code: 'BAD_ARGUMENT' });
   });
 });

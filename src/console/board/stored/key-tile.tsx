@@ -60,7 +60,7 @@ function subscriptionOf(item: Item, { today, span = '' }: KeyTile): Subscribe<nu
   if (type === 'presence') return (db, to, options) => db.presence(name).subscribeCount(to, options);
   if (type !== 'window') return figureOf(item);
   return (db, to, options) => {
-    const window = db.window(name, { scale });
+    const window = db.window(name, scale === 0 ? {} : { scale });
     if (today !== undefined) return window.subscribeToday(to, today, options);
     const ms = parseDuration(span) ?? 0;
     if (ms === 0 || ms % bucket !== 0 || ms > keep)

@@ -36,7 +36,7 @@ type Names<Type extends BuiltIn, Kind extends 'reads' | 'writes'> = keyof Schema
 
 /** The parts of resources that differ from `defaultResource`. */
 const OVERRIDES: { readonly [Type in BuiltIn]?: Partial<Resource<Names<Type, 'reads'>, Names<Type, 'writes'>>> } = {
-  counter: { settings: ['scale'] },
+  counter: { settings: ['scale', 'raise'] },
   register: { key: { PUT: 'set' } },
   set: { element: { GET: 'has', PUT: 'add', DELETE: 'delete' } },
   list: { element: { GET: 'get', PUT: 'set', DELETE: 'delete' } },

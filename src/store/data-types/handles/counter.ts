@@ -3,13 +3,13 @@
  * with a `scale` counts in units of 10^-scale, such as cents, so that sums of decimals are exact. The scale is stored
  * in a replicated register under a reserved name, which scale-cleanup.ts deletes once the counter is gone.
  *
- * A handle with a scale compares it with the stored scale before its first use, and again whenever a stored scale has
- * changed (scale-conflicts.ts). In between, the scale is *confirmed*. A handle without a scale never compares.
+ * A handle compares its scale with the stored one before its first use, and again whenever a stored scale has changed
+ * (scale-conflicts.ts). In between, the scale is *confirmed*. A handle with the scale 0 never compares.
  *
- * Example: with the scale 2, `increment(1.5)` adds 150 units. A handle without a scale reads 150, and a handle with the
- * scale 3 throws CONFIG_CONFLICT.
+ * Example: with the scale 2, `increment(1.5)` adds 150 units. A handle with the scale 0 reads 150. One with the scale 3,
+ * or without a scale, throws CONFIG_CONFLICT.
  */
-import { type NoOptions, refuseOptions } from '../../../base/known-options.js';
+import { NO_OPTIONS, type NoOptions, refuseOptions } from '../../../base/known-options.js';
 import { unitsOf } from '../../../base/decimal.js';
 import { clamp } from '../../../base/exact-sum.js';
 import * as crdt from '../../../crdt/scalars/counter.js';
@@ -19,28 +19,35 @@ import { LIVE, NO_CELL } from '../../replica/cells/cells.js';
 import type { ExpiryOptions } from '../../../base/expiry-time.js';
 import { Handle } from './handle.js';
 import { SessionSums } from './session-sums.js';
-import { KeyScale } from './key-scale.js';
+import { IN_UNITS, KeyScale } from './key-scale.js';
 import { parseFixed } from '../../../base/fixed-point.js';
 import { Register } from './register.js';
 
 export interface CounterOptions {
   /**
-   * Decimal places, 0 to 9; must be the same in every region and cannot change while the counter exists. A handle
-   * without a scale counts in units.
+   * Decimal places, 1 to 9; must be the same in every program and cannot change while the counter exists. With 0, the
+   * handle counts in units of the last place, whatever the scale of the counter is.
    */
   readonly scale?: number;
+  /** Lets this `scale` apply to a counter that has a sum without one. That sum then counts as units of the last place. */
+  readonly raise?: boolean;
 }
 
 export class Counter extends Handle {
-  /** Undefined for whole numbers. */
+  /** Undefined if the handle counts units. */
   readonly #scale: KeyScale | undefined;
+  readonly #places: number;
+  readonly #raises: boolean;
   #sessionSums: SessionSums | undefined;
 
   /** Errors: BAD_ARGUMENT. */
-  constructor(access: Access, key: string, options?: CounterOptions) {
+  constructor(access: Access, key: string, options: CounterOptions = NO_OPTIONS) {
     super(access, key, crdt.counter.tag);
-    const places = options === undefined ? 0 : (checkRanges('counter', options).scale ?? 0);
-    this.#scale = places === 0 ? undefined : new KeyScale(access, key, places);
+    const { scale, raise = false } =
+      options === NO_OPTIONS || options === IN_UNITS ? options : checkRanges('counter', options);
+    this.#scale = scale === 0 ? undefined : new KeyScale(access, key, scale);
+    this.#places = scale ?? 0;
+    this.#raises = raise;
   }
 
   /**
@@ -49,12 +56,12 @@ export class Counter extends Handle {
    */
   increment(n = 1, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.increment(n));
-    this.incrementUnits(this.#scale === undefined ? n : unitsOf(n, this.#scale.places));
+    this.incrementUnits(this.#places === 0 ? n : unitsOf(n, this.#places));
   }
 
   decrement(n = 1, options?: ExpiryOptions): void {
     if (options !== undefined) return this.expiring(options, () => this.decrement(n));
-    this.incrementUnits(-(this.#scale === undefined ? checkCount(n) : unitsOf(n, this.#scale.places)));
+    this.incrementUnits(-(this.#places === 0 ? checkCount(n) : unitsOf(n, this.#places)));
   }
 
   /** Adds a safe integer of the smallest unit; clients send amounts in this form. Errors: as `increment`. */
@@ -64,14 +71,22 @@ export class Counter extends Handle {
     const scale = this.#scale;
     if ((scale === undefined || scale.isConfirmed) && this.access.incrementFast(this.lastCell, n)) return;
     checkCount(n);
-    const lacksScale = scale?.confirm() === false;
+    const lacksScale = this.#lacksScale();
     // While memory is short, `writableCell` may refuse the write. So first try to add to this node's existing sum,
     // which needs no memory.
     const mustAvoidMemory = !lacksScale && this.access.guard.mayLackMemory;
     if (mustAvoidMemory && this.access.incrementInPlace(this.readableCell(), n)) return;
     this.access.incrementCell(this.writableCell(), n);
     // Last, so that a refused write stores nothing.
-    if (lacksScale) scale.store(/* hadSum */ this.#units() !== n);
+    if (lacksScale) scale?.store();
+  }
+
+  /** Whether the key has yet to store the scale of this handle. Errors: CONFIG_CONFLICT. */
+  #lacksScale(): boolean {
+    if (this.#scale === undefined || this.#scale.confirm()) return false;
+    // A negative sum can be the correction of a duplicate that was taken, after which the scale was forgotten.
+    if (!this.#raises && this.#units() > 0) throw this.#scale.refusalOfSum();
+    return true;
   }
 
   /**
@@ -82,9 +97,9 @@ export class Counter extends Handle {
     refuseOptions(options);
     const written = this.#numberInRegister();
     if (written !== undefined) return written;
-    this.#scale?.confirm();
-    const units = this.#units();
-    return this.#scale === undefined ? units : units / 10 ** this.#scale.places;
+    // A deleted counter is 0 in any scale.
+    if (this.#places > 0 || this.liveCell !== NO_CELL) this.#lacksScale();
+    return this.#units() / 10 ** this.#places;
   }
 
   /**

@@ -6,7 +6,8 @@ import * as windows from '../../../crdt/window/window.js';
 import type { Access } from '../../writes/access.js';
 import { dataTypeOf } from '../../data-types/data-type.js';
 import type { Handles } from '../../data-types/handle-source.js';
-import { storedScale } from '../../data-types/handles/key-scale.js';
+import { Counter } from '../../data-types/handles/counter.js';
+import { IN_UNITS, storedScale } from '../../data-types/handles/key-scale.js';
 
 export interface KeyChange<T = unknown> {
   readonly key: string;
@@ -20,7 +21,7 @@ export interface KeyChange<T = unknown> {
 const ALL = MAX_FEED_ELEMENTS;
 
 const READS: { readonly [Type in BuiltIn]: (handle: Handles[Type], access: Access) => unknown } = {
-  counter: (counter, access) => counter.value() / 10 ** storedScale(access, counter.key),
+  counter: ({ key }, access) => new Counter(access, key, IN_UNITS).value() / 10 ** storedScale(access, key),
   gauge: (gauge) => gauge.value(),
   register: (register) => register.get(),
   set: (set) => set.values(),

@@ -13,7 +13,7 @@ import * as windows from '../../../crdt/window/window.js';
 import type { Access } from '../../writes/access.js';
 import { dataTypeOf } from '../../data-types/data-type.js';
 import { Counter } from '../../data-types/handles/counter.js';
-import { KeyScale, storedScale } from '../../data-types/handles/key-scale.js';
+import { IN_UNITS, KeyScale, storedScale } from '../../data-types/handles/key-scale.js';
 import { type Input, NO_INPUT, type StepSums } from './figures/aggregate.js';
 import { type Amount, amountOf, scaledAmount } from './figures/amounts.js';
 import { isLiveKey, keyListing } from './key-listing.js';
@@ -133,7 +133,8 @@ export class KeyTerms implements TermSource {
     const { access, cell, key, type, reach } = visit;
     const { cells, slots, sessionSums } = access.replica;
     if (type === 'counter') {
-      const units = sessionSums.size === 0 ? counters.value(slots, cells.head(cell)) : new Counter(access, key).value();
+      const units =
+        sessionSums.size === 0 ? counters.value(slots, cells.head(cell)) : new Counter(access, key, IN_UNITS).value();
       return scaledAmount(units, scaleOf(visit));
     }
     if (type === 'window') {

@@ -13,7 +13,6 @@ import * as register from '../../../crdt/register/register.js';
 import type { Slots } from '../../../crdt/memory/slots.js';
 import type { Cells } from '../cells/cells.js';
 import { RESERVED, reservedKey } from '../reserved-names.js';
-import { ScaleWarnings } from './scale-warnings.js';
 
 const PREFIX = reservedKey(RESERVED.scale);
 /** The first four bytes of the prefix as a little-endian word, for a comparison without creating a string. */
@@ -29,7 +28,6 @@ export class ScaleConflicts {
   readonly disputed: Map<string, readonly number[]> = new Map();
   /** A version number, incremented when any scale may have changed. Counter handles then discard their cached scale. */
   changes = 0;
-  readonly warnings: ScaleWarnings = new ScaleWarnings();
 
   /** Updates `disputed` if the cell is a scale register. The replica calls this after any reserved key has changed. */
   note(cells: Cells, slots: Slots, cell: number): void {

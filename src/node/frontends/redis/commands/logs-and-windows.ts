@@ -52,7 +52,7 @@ function add({ store, reply }: Context, request: Request): void {
     amount,
     options: { at, raise, ...settings },
   } = amountIn(request, ['bucket', 'keep', 'raise', 'scale', 'at']);
-  store.window(request.key(1), { ...settings, raise: raise === 1 }).add(amount, at);
+  store.window(request.key(1), { scale: 0, ...settings, raise: raise === 1 }).add(amount, at);
   reply.ok();
 }
 
@@ -90,7 +90,7 @@ function open(
   const settings = optionsIn(request, optionsAt, ['scale', 'bucket']);
   const { scale = 0 } = settings;
   return {
-    window: store.window(request.key(1), settings),
+    window: store.window(request.key(1), { ...settings, scale }),
     show: (n) => (scale === 0 ? reply.integer(n) : reply.bulk(n.toFixed(scale))),
   };
 }
