@@ -1,7 +1,20 @@
-// Prepaid billing from a queue, in cents. docs/build/billing.md explains each function.
+// Postpaid and prepaid billing from a queue, in cents. docs/build/billing.md explains each function.
+
+const unbilledOf = (db, account) => db.counter(`unbilled/{${account}}`);
+
+export function record(db, { id, account, cents }) {
+  return unbilledOf(db, account).increment(cents, { id, scope: 'charge', durable: 1 });
+}
+
+export async function writeInvoice(db, invoices, account, period) {
+  const { mark, periods } = (await invoices.get(account)) ?? { mark: 0, periods: {} };
+  if (Object.hasOwn(periods, period)) return periods[period];
+  const cents = Math.max(0, (await unbilledOf(db, account).settledValue()) - mark);
+  await invoices.set(account, { mark: mark + cents, periods: { ...periods, [period]: cents } });
+  return cents;
+}
 
 const balanceOf = (db, account) => db.bounded(`balance/{${account}}`, { min: 0, durableOnly: true });
-const unbilledOf = (db, account) => db.counter(`unbilled/{${account}}`);
 
 export function topUp(db, { id, account, cents }) {
   return balanceOf(db, account).increment(cents, { id, scope: 'top-up', durable: 1 });
@@ -19,19 +32,4 @@ export async function consume(db, message) {
     return error.exhausted ? message.park() : message.retry(error);
   }
   return message.ack();
-}
-
-export async function writeInvoice(db, invoices, account, period) {
-  const id = `${account}/${period}`;
-  const unbilled = unbilledOf(db, account);
-  if (!(await invoices.has(id))) {
-    await db.fresh();
-    await invoices.set(id, { cents: await unbilled.value(), settled: false });
-  }
-  const { cents, settled } = await invoices.get(id);
-  if (!settled) {
-    await unbilled.decrement(cents, { id, durable: 1 });
-    await invoices.set(id, { cents, settled: true });
-  }
-  return cents;
 }

@@ -1,9 +1,14 @@
 // Bills a few calls in a test cluster. An array stands in for the queue, and a Map for the accounting database.
 import { createTestCluster } from 'merganser/testing';
-import { consume, topUp, writeInvoice } from './billing.mjs';
+import { consume, record, topUp, writeInvoice } from './billing.mjs';
 
 const cluster = await createTestCluster({ regions: ['us', 'eu', 'ap'] });
 const db = cluster.client('us');
+const invoices = new Map();
+
+for (const region of ['us', 'eu']) await record(cluster.client(region), { id: 'call-0', account: 'ann', cents: 20 });
+console.log('postpaid invoice:', await writeInvoice(db, invoices, 'ann', '2026-03'));
+
 await topUp(db, { id: 'payment-1', account: 'acme', cents: 1000 });
 
 const short = { id: 'call-1', account: 'acme', cents: 35 };
@@ -18,5 +23,5 @@ while (queue.length > 0) {
     retry: () => queue.unshift(call),
   });
 }
-console.log('invoice:', await writeInvoice(db, new Map(), 'acme', '2026-03'));
+console.log('prepaid invoice:', await writeInvoice(db, invoices, 'acme', '2026-03'));
 await cluster.close();

@@ -28,6 +28,7 @@ import { newHandle } from './handles.js';
 import { type KeysOptions, listKeys } from './keys.js';
 import type { Login } from './login.js';
 import { Session } from './session.js';
+import { readSettled } from './settled.js';
 import { toKeyOptions } from './settings.js';
 import { clientUrls, encryptedClientUrls } from './client-urls.js';
 import type { Snapshot } from './snapshot.js';
@@ -287,6 +288,14 @@ export class Database extends KeyWrites {
     return this.calls
       .read<{ unreachable: string[] }>(Op.store.fresh, options)
       .then(({ unreachable }) => ({ unreachable }));
+  }
+
+  /**
+   * Resolves once the node shows every write that any region acknowledged before this call, and their duplicates are
+   * undone. Rejects with TIMEOUT if that takes too long, as in a network partition.
+   */
+  settled(options?: CallOptions): Promise<void> {
+    return readSettled(this.calls, options);
   }
 
   /**

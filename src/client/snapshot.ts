@@ -6,7 +6,7 @@ import { MerganserError } from '../base/error.js';
 import { checkKnown, NO_OPTIONS, type NoOptions } from '../base/known-options.js';
 import type { AnyDocument } from '../store/features/collections/collection.js';
 import type { TypeName } from '../crdt/crdt.js';
-import { Op } from '../protocol/methods.js';
+import { isWait, Op } from '../protocol/methods.js';
 import type { Operation } from '../protocol/operands.js';
 import { writeSnapshotRead } from '../protocol/snapshot-read-writer.js';
 import type { CallOptions } from './call-options.js';
@@ -31,6 +31,10 @@ class SnapshotReads implements CallSink {
   }
 
   read<T>(target: Target, operation: Operation, options: CallOptions | undefined): Promise<T> {
+    if (isWait(operation))
+      return Promise.reject(
+        new MerganserError('READ_ONLY', 'a snapshot does not change; read the settled value of the database'),
+      );
     // Encode the read of the key as the argument of `snapshotRead`, an operation on the whole store (STORE_TARGET).
     const bytes = writeSnapshotRead({ id: this.#id, target, operation });
     return this.#session.read(STORE_TARGET, operationOf(Op.store.snapshotRead, [bytes]), options);

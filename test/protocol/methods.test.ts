@@ -56,6 +56,7 @@ describe('the table of methods', () => {
       Op.store.backing,
       Op.store.waitFor,
       Op.store.fresh,
+      Op.store.settled,
       Op.store.changes,
       Op.store.totals,
     ];

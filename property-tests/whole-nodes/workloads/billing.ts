@@ -82,7 +82,7 @@ function runJobs(world: World): () => readonly [least: number, most: number] {
   return () => [world.incidents.hasCrashSince(0) ? 0 : least, most];
 }
 
-/** The job of "Write invoices" in docs/build/billing.md. */
+/** Subtracts each invoice from its counter, with an id. */
 async function runInvoices(world: World, accounts: readonly string[], durable: number): Promise<void> {
   const client = new Client(world, 'invoices');
   const db = await client.connect({ durable, durableTimeout: TIMEOUT_MS });

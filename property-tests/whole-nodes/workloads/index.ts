@@ -9,6 +9,7 @@ import { deletions } from './deletions.js';
 import { embedded } from './embedded.js';
 import { filler } from './filler.js';
 import { deadAgents, gauges, visitors } from './gauges.js';
+import { freshInvoices, invoices } from './invoices.js';
 import { live } from './live.js';
 import { lives } from './lives/index.js';
 import { queues } from './queues.js';
@@ -38,7 +39,7 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
 };
 
 /** These run only if a plan names them, because they need its regions and faults. */
-const AIMED: Readonly<Record<string, Workload>> = { credit, deadAgents, deletions };
+const AIMED: Readonly<Record<string, Workload>> = { credit, deadAgents, deletions, invoices, freshInvoices };
 
 /** Each seed omits some, which makes it cheaper and leaves nodes idle at other moments. */
 export function chooseWorkloads(world: World): Workload[] {

@@ -7,6 +7,7 @@ import { TYPE_NAMES } from '../../crdt/schema.js';
 import type { DataFlags } from './data.js';
 
 const TYPE = ['--type <type>', 'the type of the key, if it does not exist yet'] as const;
+const SETTLED = ['--settled', 'wait for the writes of all regions, and until their duplicates are undone'] as const;
 const JSON_OUTPUT = ['--json', 'print JSON, in one line per value'] as const;
 
 /**
@@ -31,6 +32,7 @@ function readingCommands(program: Command): Command[] {
       .argument('<key>')
       .argument('[element]')
       .addOption(settingOption())
+      .option(...SETTLED)
       .option(...JSON_OUTPUT)
       .action(async (key: string, element: string | undefined, flags: DataFlags) =>
         (await import('./data.js')).get(key, element, flags),
@@ -50,6 +52,7 @@ function readingCommands(program: Command): Command[] {
       .option('--unique', 'print the one document with these values in a unique index')
       .option('--scan', 'read all documents if no index fits')
       .option('--count', 'print only their number')
+      .option(...SETTLED)
       .option('--watch', 'print them again after every change')
       .option(...JSON_OUTPUT)
       .action(async (collection: string, conditions: string[], flags: DataFlags) =>
@@ -101,6 +104,7 @@ function totalsCommand(program: Command): Command {
     .option('--dates <order>', 'how to read 03/04/26: dmy, mdy or ymd; serial for day numbers')
     .option('--durations <units>', 'how to read 2:23: m:ss or h:mm')
     .option('--only-currency <code>', 'skip the amounts in other currencies')
+    .option(...SETTLED)
     .addOption(new Option('--csv', 'print the rows as CSV').conflicts('json'))
     .option('--watch', 'print them again after every change')
     .option(...JSON_OUTPUT)
@@ -152,6 +156,7 @@ function callCommand(program: Command): Command {
       .argument('[key]')
       .argument('[method]')
       .argument('[operands...]')
+      .option(...SETTLED)
       .option('--watch', 'repeat a method that reads after every change')
       .option(...JSON_OUTPUT),
   ).action(

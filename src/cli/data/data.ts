@@ -40,6 +40,7 @@ export interface DataFlags {
   readonly durable?: string;
   readonly limit?: string;
   readonly watch?: boolean;
+  readonly settled?: boolean;
   readonly cursor?: string;
   readonly count?: boolean;
   readonly unique?: boolean;
@@ -233,8 +234,10 @@ async function typeOf(key: string, flags: DataFlags): Promise<BuiltIn | undefine
 
 /** Undefined if the key does not exist. */
 async function settingsOf(key: string, flags: DataFlags): Promise<KeySettings | undefined> {
+  // The key may be on its way from another region.
+  const path = `/v1/keys/${encodeName(key)}${flags.settled === true ? '?settled' : ''}`;
   try {
-    const answer = await send({ method: 'GET', path: `/v1/keys/${encodeName(key)}` }, flags);
+    const answer = await send({ method: 'GET', path }, flags);
     return (await answer.json()) as KeySettings;
   } catch (error) {
     if (error instanceof MerganserError && error.code === 'NOT_FOUND') return undefined;
@@ -246,8 +249,12 @@ async function settingsOf(key: string, flags: DataFlags): Promise<KeySettings | 
 async function withStoredScale(type: BuiltIn, key: string, flags: DataFlags): Promise<DataFlags> {
   const { with: given = [] } = flags;
   if ((type !== 'counter' && type !== 'window') || given.some((one) => one.startsWith('scale='))) return flags;
-  // A token that may only write cannot ask. The node then refuses the request if the key has a scale.
-  const { scale = 0 } = (await settingsOf(key, flags).catch(() => undefined)) ?? {};
+  const settings = await settingsOf(key, flags).catch((error: unknown) => {
+    // A token that may only write cannot ask. The node then refuses the request if the key has a scale.
+    if (!(error instanceof MerganserError) || error.code !== 'NOT_ALLOWED') throw error;
+    return undefined;
+  });
+  const { scale = 0 } = settings ?? {};
   return scale === 0 ? flags : { ...flags, with: [...given, `scale=${scale}`] };
 }
 
@@ -294,13 +301,14 @@ export function send(
   return requestWhole(at, path, { method, headers, ...(body !== undefined && { body }) }, TIMEOUT_MS);
 }
 
-/** Adds the settings of the key and the options of a write. Errors: BAD_ARGUMENT. */
-function withParameters(path: string, { with: settings = [], ttl, durable }: DataFlags): string {
+/** Adds the settings of the key and the options of the request. Errors: BAD_ARGUMENT. */
+export function withParameters(path: string, { with: settings = [], ttl, durable, settled }: DataFlags): string {
   const query = new URLSearchParams();
   for (const setting of settings) query.append(...parameterIn(setting, 'a setting', 'cap=1000'));
   if (ttl !== undefined) query.append('ttl', String(timeOf('--ttl', ttl)));
   if (durable !== undefined) query.append('durable', durable);
-  return query.size === 0 ? path : `${path}${path.includes('?') ? '&' : '?'}${query.toString()}`;
+  const text = [query.toString(), settled === true ? 'settled' : ''].filter(Boolean).join('&');
+  return text === '' ? path : `${path}${path.includes('?') ? '&' : '?'}${text}`;
 }
 
 /** Splits `name=value`. Errors: BAD_ARGUMENT. */

@@ -13,6 +13,7 @@ import { joinTokens, splitToken } from '../../protocol/partitions/compound-token
 import { entriesMerger, mergeCounts, mergeExplanations, mergeKeys } from '../../protocol/partitions/merge.js';
 import { partitionsOfCollection, partitionsOfPrefix } from '../../protocol/partitions/scope.js';
 import { restoreQuery } from '../../protocol/query-reader.js';
+import type { SettledOperand } from '../../protocol/settled.js';
 import { COLLECTION_READS, STORE_READS } from '../../protocol/snapshot-read.js';
 import type { ChangesOperand } from '../../protocol/changes.js';
 import { mergeChangePages, splitCursor } from '../../protocol/partitions/compound-cursor.js';
@@ -70,6 +71,10 @@ const PLANS: Readonly<Record<number, (operation: Operation, count: number, isLiv
       unreachable: [...new Set(answers.flatMap(({ unreachable }) => unreachable))].sort(),
     }),
   }),
+  [Op.store.settled]: ({ value }, count) => {
+    const { key } = (value as EncodedValue).decode() as SettledOperand;
+    return { partitions: key === undefined ? all(count) : [partitionOfKey(key, count)] };
+  },
   [Op.store.snapshot]: (_, count) => ({
     partitions: all(count),
     merge: (taken: { id: string; time: number }[]) => ({

@@ -24,6 +24,7 @@ import { transactionOf } from '../../protocol/transaction.js';
 import { permissionKey } from './permission-key.js';
 import type { Permissions } from './permissions.js';
 import { readChangesOperand } from '../../protocol/changes.js';
+import { readSettledOperand } from '../../protocol/settled.js';
 import { readTotalsOperand } from '../../protocol/totals.js';
 
 const NO_BYTES = new Uint8Array();
@@ -59,6 +60,11 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
       return;
     case Op.store.totals:
       return permissions.checkAll('read', readTotalsOperand(operation).prefix);
+    case Op.store.settled: {
+      const { key: counter } = readSettledOperand(operation);
+      if (counter !== undefined) permissions.check('read', counter);
+      return;
+    }
     case Op.store.version:
     case Op.store.ttl:
     case Op.store.settings:

@@ -96,6 +96,12 @@ export function takeWatch(parameters: Parameters): number | undefined {
   return ms;
 }
 
+/** Whether a URL has `?settled` without a value. With one, it is a condition on a field of that name. */
+export function asksSettled(url: string): boolean {
+  const queryAt = url.indexOf('?');
+  return queryAt !== -1 && /(?:^|&)settled(?:&|$)/.test(url.slice(queryAt + 1));
+}
+
 /** Parses a query string. Errors: BAD_ARGUMENT for invalid UTF-8 or a repeated parameter. */
 export function parametersIn(query: string): Parameters {
   // Validate the escapes first. `URLSearchParams` silently replaces invalid UTF-8, so different names could collide.

@@ -1,9 +1,10 @@
 /**
- * The requests of one client that wait in the background, while its other requests continue. There are three kinds:
+ * The requests of one client that wait in the background, while its other requests continue. There are four kinds:
  *
  * - `waitFor` waits until this node has all writes that a session token covers. The token is an encoded version vector,
  *   which gives a client read-your-writes across nodes.
  * - `fresh` waits until this node has all writes that any node had acknowledged when the request began.
+ * - `settled` also waits for the nodes that are out of reach, and until duplicates are undone.
  * - `backing` waits while documents are saved to, or loaded from, the backing store of a collection, such as S3.
  *
  * Cost: the node checks each wait for replication after each step of the driver, so their number is limited.
@@ -16,8 +17,10 @@ import { joinInSteps, type Steps } from '../../base/steps.js';
 import { readBackingRequest } from '../../protocol/collections.js';
 import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
+import { readSettledOperand } from '../../protocol/settled.js';
 import { ValueEncoder } from '../../protocol/value-encoder.js';
 import type { Engine } from '../../store/engine.js';
+import { whenSettled } from '../cluster/settled.js';
 import type { CatchUp, WaitOptions } from '../cluster/waits.js';
 
 /** The waits of the node (node/cluster/waits.ts). */
@@ -83,14 +86,21 @@ export class ReplicationWaits {
     const { signal } = controller;
     this.#pending.set(id, { controller, length });
     this.#tokenCharacters += length;
+    return unlessAborted(signal, this.#waitForWrites(operation, token, signal)).finally(() => this.#remove(id));
+  }
+
+  async #waitForWrites(operation: Operation, token: string | undefined, signal: AbortSignal): Promise<unknown> {
+    const [waits, store] = [this.#nodeWaits, this.#store];
     // A wait for a token has practically no timeout here. It ends through `cancel` if the client gives up.
-    const waiting: Promise<unknown> =
-      token === undefined
-        ? this.#nodeWaits
-            .fresh({ timeoutMs: FRESH_MS, signal })
-            .then(({ unreachable, reached }) => ({ unreachable, reached }))
-        : this.#nodeWaits.waitForToken(token, { timeoutMs: MAX_TIMER_MS, signal });
-    return unlessAborted(signal, waiting).finally(() => this.#remove(id));
+    if (token !== undefined) return waits.waitForToken(token, { timeoutMs: MAX_TIMER_MS, signal });
+    if (operation.code === Op.store.fresh) {
+      const { unreachable, reached } = await waits.fresh({ timeoutMs: FRESH_MS, signal });
+      return { unreachable, reached };
+    }
+    const { key, options, timeoutMs } = readSettledOperand(operation);
+    const counter = key === undefined ? undefined : store.open('counter', key, options);
+    const read = (): unknown => store.replica.moment.run(() => counter?.value());
+    return whenSettled({ fresh: (wait) => waits.fresh(wait), stores: () => [store], key, read }, { timeoutMs, signal });
   }
 
   /**

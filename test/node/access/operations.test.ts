@@ -10,7 +10,7 @@ import { aClosedNode, ask, aToken } from './credentials.js';
 const REFUSED = { code: 'NOT_ALLOWED' };
 /** Methods of the database that open a handle, or that reveal and change no data by themselves. */
 const OPENING = [...Object.keys(SUBJECTS), 'open', 'collection', 'snapshot', 'transaction', 'on'];
-const HARMLESS = ['reauthenticate', ...OPENING, 'token', 'waitFor', 'fresh'];
+const HARMLESS = ['reauthenticate', ...OPENING, 'token', 'waitFor', 'fresh', 'settled'];
 const DOCUMENT = { a: 1 };
 /** The arguments for the methods of a collection that do not begin with a query. */
 const COLLECTION: Readonly<Record<string, readonly unknown[]>> = {

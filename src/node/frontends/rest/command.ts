@@ -74,7 +74,7 @@ export interface NewDocument {
 
 /** The parameters of every write, and those of every read, besides the settings of the type. */
 export const WRITE_PARAMETERS: readonly string[] = ['ttl', 'expireAt', 'durable'];
-export const READ_PARAMETERS: readonly string[] = ['watch'];
+export const READ_PARAMETERS: readonly string[] = ['watch', 'settled'];
 
 /** The values of omitted operands, by the type and the method. */
 const DEFAULT_OPERANDS: Readonly<Record<string, readonly unknown[]>> = {

@@ -72,6 +72,7 @@ const FAIL_FAST: Json = inQuery('failFast', { type: 'boolean' }, 'Do not wait if
 /** Options of every read. */
 const READ_OPTIONS: Json = {
   watch: inQuery('watch', NO_VALUE, 'Send the value now and after every change, as server-sent events'),
+  settled: inQuery('settled', NO_VALUE, 'Wait for the writes of all regions, and until their duplicates are undone'),
   ifChanged: inHeader('If-None-Match', 'Answer a read with 304 if the key still has this version'),
   fresh: inHeader('Cache-Control', 'With no-cache, ask the other regions for their writes before reading'),
 };

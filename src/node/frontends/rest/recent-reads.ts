@@ -9,7 +9,7 @@
  */
 import { MerganserError } from '../../../base/error.js';
 import type { HeaderList } from '../../http/whole-answer.js';
-import { type Address, addressIn, takeWatch } from '../../http/address.js';
+import { type Address, addressIn, asksSettled, takeWatch } from '../../http/address.js';
 import type { Command } from './command.js';
 import { translateRead } from './store-commands.js';
 
@@ -54,6 +54,7 @@ export class RecentReads {
     if (recent !== undefined) return recent;
     const address = addressIn(url);
     refuseFresh(address);
+    if (asksSettled(url)) address.parameters.delete('settled');
     // `takeWatch` also removes `?watch` from the parameters, so that `translateRead` does not see it.
     const throttleMs = takeWatch(address.parameters);
     const read: UrlRead = {
