@@ -319,5 +319,5 @@ export const MAX_TOTAL_FIGURES: number = 32;
 export const MAX_TOTAL_GROUPINGS: number = 3;
 export const MAX_TOTAL_STEPS: number = 2016;
 
-/** After a failover, a client names keys of this total length that its node lacks. Beyond it, all keys count as such. */
-export const MAX_UNRECEIVED_CHARACTERS = 131_072;
+/** After a failover, a client names up to this many keys that its node lacks. Beyond that, all keys count as such. */
+export const MAX_UNRECEIVED_KEYS = 8192;

@@ -50,7 +50,7 @@ export type WithId<Options> = Options & { readonly id: WriteId };
 export interface SendOptions extends KeyWriteOptions {
   readonly repeats?: number | undefined;
   /** The keys of a transaction. */
-  readonly keys?: readonly string[] | undefined;
+  readonly targets?: readonly { readonly key: string }[] | undefined;
   readonly timeoutMs?: number | undefined;
   readonly failFast?: boolean | undefined;
 }

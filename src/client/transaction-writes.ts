@@ -190,12 +190,11 @@ export class TransactionWrites implements CallSink, OpenTransaction {
       this.#writes.some(({ operation, alone }) => alone && reportsExistence(operation.code));
     for (const { target, operation, alone } of this.#writes) writer.add(target, operation, alone && needsMarks);
     const targets = this.#writes.map(({ target }) => target);
-    const keys = targets.map(({ key }) => key);
     // With this target, the transaction fails if the policy of the collection is refused, as the write alone would.
     const calls = this.#calls.on(targets.find(({ declaration }) => declaration !== undefined) ?? this.#calls.target);
     try {
       return await this.#sendInOrder(calls, targets, (repeats) =>
-        calls.send(Op.store.transaction, { ...this.options, repeats, keys }, writer.finish()),
+        calls.send(Op.store.transaction, { ...this.options, repeats, targets }, writer.finish()),
       );
     } catch (error) {
       if (error instanceof MerganserError && this.#separateAfter(error)) return this.#send();

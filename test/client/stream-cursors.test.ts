@@ -1,5 +1,6 @@
 /** A reader that follows a stream's cursor receives each entry once, however late it arrives. */
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { StreamCells } from '../../src/store/data-types/handles/stream-cells.js';
 import { createTestCluster } from '../../src/testing/index.js';
 
 const valuesOf = ({ entries }) => entries.map(({ value }) => value);
@@ -46,6 +47,25 @@ it('a reader can begin after an identifier, and follow live', async () => {
   await expect.poll(() => received).toEqual(['new', 'late']);
   const answer = await fetch(`${cluster.url('us').replace('ws', 'http')}/v1/streams/orders?since=${id}`);
   expect(await answer.text()).toMatch(/"late".*"new"/);
+});
+
+it('a slow reader examines few old entries beside a quick one', async () => {
+  const { cluster } = await separated();
+  const stream = cluster.node('us').store.stream('orders');
+  const cursors: (string | undefined)[] = [undefined];
+  for (const round of numbers(0, 200)) {
+    for (const n of numbers(100 * round, 100)) stream.append(n);
+    cursors.push(stream.since(cursors.at(-1)).cursor);
+  }
+  const examine = vi.spyOn(StreamCells.prototype as never, 'nextEntries');
+  const firstRanks = [];
+  examine.mockImplementationOnce(function (this: never, ...given) {
+    firstRanks.push(given[0].rank);
+    return this.nextEntries(...given);
+  });
+  expect(valuesOf(stream.since(cursors[150]))).toEqual(numbers(15_000, 5000));
+  examine.mockRestore();
+  expect(firstRanks[0]).toBeGreaterThan(10_000);
 });
 
 it('pages that are full lose no entry', async () => {

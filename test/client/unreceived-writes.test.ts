@@ -43,8 +43,10 @@ it('its deletion succeeds, and takes effect when it arrives', async () => {
   const { calls, us, link } = await afterFailover();
   expect([await calls.delete('a'), await calls.delete('a')]).toEqual([true, false]);
   expect(await calls.update('a', { state: 'up' })).toBe(false);
+  await calls.set('b', CALL);
+  expect([await calls.delete('b'), await calls.delete('b')]).toEqual([true, false]);
   link.heal();
-  await expect.poll(() => us.store.collection('calls').keys()).toEqual(['b']);
+  await expect.poll(() => us.store.collection('calls').keys()).toEqual([]);
 });
 
 it('once the writes have arrived, a missing document is missing', async () => {
@@ -57,8 +59,8 @@ it('once the writes have arrived, a missing document is missing', async () => {
 
 it('a client that has written more than it remembers names no keys', () => {
   const keys = new RecentKeys();
-  for (let write = 1; write <= 10_000; write++) keys.note(write, write % 2 ? `k${write}` : [`k${write}`, 'shared']);
-  expect(keys.between(9997, 10_000)).toEqual(['k9998', 'shared', 'k9999', 'k10000']);
-  expect(keys.between(1808, 1809)).toEqual(['k1809']);
-  expect(keys.between(1807, 1809)).toBeUndefined();
+  for (let write = 1; write <= 5000; write++) for (const key of [`k${write}`, 'shared']) keys.note(write, key);
+  expect(keys.between(4998, 5000)).toEqual(['k4999', 'shared', 'k5000']);
+  expect(keys.between(904, 905)).toEqual(['k905', 'shared']);
+  expect(keys.between(903, 905)).toBeUndefined();
 });

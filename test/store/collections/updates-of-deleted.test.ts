@@ -1,6 +1,6 @@
 /** An update beside a deletion in another region. property-tests/histories has all short histories. */
 import { describe, expect, it } from 'vitest';
-import { pair } from '../../sync/lab.js';
+import { Lab, pair } from '../../sync/lab.js';
 
 const CALL = { from: '+36', to: '+1', queue: 'sales', state: 'up' };
 
@@ -90,5 +90,64 @@ describe.each([
       us.set('c', { ...CALL, holds: 2 });
     };
     expect(after(write)).toEqual({ ...CALL, holds: 2 });
+  });
+});
+
+describe('behind slow links', () => {
+  function regions() {
+    const lab = new Lab();
+    const nodes = ['us', 'eu', 'ap'].map((name) => lab.start(name));
+    const pairs = nodes.flatMap((from) => nodes.filter((to) => to !== from).map((to) => [from, to] as const));
+    for (const [from, to] of pairs) if (nodes.indexOf(from) < nodes.indexOf(to)) lab.link(from, to);
+    lab.run(500, 50);
+    const holdAll = (isHeld: boolean) => pairs.forEach(([from, to]) => lab.hold(from, to, isHeld));
+    const calls = nodes.map(({ store }) => store.collection('calls'));
+    const send = (from, to) => {
+      lab.hold(nodes[calls.indexOf(from)]!, nodes[calls.indexOf(to)]!, false);
+      lab.run(200, 50);
+      holdAll(true);
+    };
+    const meet = () => [holdAll(false), lab.run(1000, 50), holdAll(true)];
+    holdAll(true);
+    return { us: calls[0]!, eu: calls[1]!, ap: calls[2]!, send, meet, pause: () => lab.run(50, 10) };
+  }
+
+  it.each(['eu', 'ap'] as const)('a concurrent set of %s keeps the field that an update has overwritten', (name) => {
+    const all = regions();
+    const { us, eu, send, meet, pause } = all;
+    us.set('c', { a: 1, b: 1, x: 1 });
+    pause();
+    all[name].set('c', { a: 1, b: 1 });
+    send(us, eu);
+    if (name === 'ap') send(all.ap, eu);
+    eu.update('c', { a: 2 });
+    us.delete('c');
+    meet();
+    expect(us.get('c')).toEqual({ a: 2, b: 1 });
+  });
+
+  it('an update of the fragment goes with it', () => {
+    const { us, eu, send, meet } = regions();
+    us.set('c', CALL);
+    meet();
+    eu.update('c', { state: 'held' });
+    us.delete('c');
+    send(eu, us);
+    expect(us.update('c', { note: 'new' })).toBe(true);
+    meet();
+    expect(us.get('c')).toBeUndefined();
+  });
+
+  it('so do the updates of two nodes that have seen each other', () => {
+    const { us, eu, ap, send, meet } = regions();
+    eu.set('c', CALL);
+    meet();
+    us.delete('c');
+    eu.update('c', { queue: 'support' });
+    ap.update('c', { state: 'held' });
+    send(eu, ap);
+    send(ap, eu);
+    meet();
+    expect(us.get('c')).toBeUndefined();
   });
 });

@@ -5,12 +5,15 @@
  * the fields that its node has seen, and the updated ones would remain as a fragment. Only the updating node knows which
  * fields an update has written, so it remembers their dots until no concurrent write can arrive.
  *
- * It removes them on three pieces of evidence, and in doubt leaves them:
+ * It removes them on four pieces of evidence, and in doubt leaves them:
  *
  *   - The mark of a deletion has arrived (deletion-mark.ts).
  *   - The document has lost fields.
  *   - Nothing is left of the oldest write that the updates have found. Otherwise they belong to a `set` which the deletion
  *     had not seen, and that document survives whole.
+ *   - Nothing is left by a writer whose values the updates may have overwritten. That could be a second such `set`.
+ *
+ * The removal leaves a mark too, because other nodes may have updated the fragment meanwhile.
  *
  * Cost: an entry in memory per updated document, and a pass over its fields if another node changes it meanwhile.
  */
@@ -26,7 +29,7 @@ import { LIVE } from '../../replica/cells/cells.js';
 import type { MergeObserver } from '../../replica/frames/frame-merger.js';
 import type { Access } from '../../writes/access.js';
 import { mayWriteInBackground } from '../../writes/background-writes.js';
-import { hasNewDeletionMark } from '../../writes/elements/deletion-mark.js';
+import { hasNewDeletionMark, markDeletion, needsDeletionMark } from '../../writes/elements/deletion-mark.js';
 
 /** In a long outage, the oldest are forgotten. At worst, a fragment then stays. */
 const MAX_DOCUMENTS = 65_536;
@@ -45,12 +48,17 @@ interface Base {
   readonly oldest: number;
 }
 
+interface Before extends Base {
+  /** Set once the mark of a deletion has arrived: the writes that had arrived before it. */
+  arrived?: VersionVector;
+}
+
 export class UpdatesOfDeleted implements MergeObserver {
   readonly #access: Access;
   /** By cell, the least recently updated first. */
   readonly #updates = new Map<number, Range[]>();
   /** The updated documents into which frames have been merged since the last step, as they were before. */
-  readonly #merged = new Map<number, Base & { isDeleted?: true }>();
+  readonly #merged = new Map<number, Before>();
   #hasOthers = false;
   #nextSweepAt = Number.NEGATIVE_INFINITY;
 
@@ -115,7 +123,7 @@ export class UpdatesOfDeleted implements MergeObserver {
   after(changed: number, context: VersionVector): void {
     const { replica } = this.#access;
     const before = this.#merged.size === 0 ? undefined : this.#merged.get(replica.keyCellOf(changed));
-    if (before !== undefined && hasNewDeletionMark(replica, changed, context)) before.isDeleted = true;
+    if (before !== undefined && hasNewDeletionMark(replica, changed, context)) before.arrived ??= context.clone();
   }
 
   #decide(cell: number): void {
@@ -123,16 +131,24 @@ export class UpdatesOfDeleted implements MergeObserver {
     const { replica } = access;
     const before = this.#merged.get(cell);
     this.#merged.delete(cell);
-    if (before?.isDeleted !== true || !replica.cells.hasFlag(cell, LIVE)) return;
-    const now = this.#baseOf(cell);
+    if (before?.arrived === undefined || !replica.cells.hasFlag(cell, LIVE)) return;
+    const [now, { arrived }] = [this.#baseOf(cell), before];
     if (now.fields >= before.fields || now.oldest <= before.oldest) return;
     const key = replica.cells.name(cell);
-    const updated = versionsAt(replica, [key], /* isDeep */ true).flatMap((place) =>
-      place.changes
-        .filter((version) => version.isLive && !place.isExpiry && this.#isUpdate(cell, version))
-        .map((version) => ({ place, version })),
+    const live = versionsAt(replica, [key], /* isDeep */ true).flatMap((place) =>
+      place.changes.filter(({ isLive }) => isLive && !place.isExpiry).map((version) => ({ place, version })),
     );
+    const updated = live.filter(({ version }) => this.#isUpdate(cell, version));
+    const overwritten = new Set(
+      updated.flatMap(({ place }) => place.changes.filter(({ isLive }) => !isLive).map(({ actor }) => actor)),
+    );
+    const [lastFrom = 0] = this.#updates.get(cell)?.at(-1) ?? [];
+    const mayLackField = ({ actor, dot }: Dot): boolean =>
+      actor === replica.self ? dot <= lastFrom : overwritten.has(actor) && dot <= arrived.get(actor);
+    if (updated.length === 0 || live.some(({ version }) => !this.#isUpdate(cell, version) && mayLackField(version)))
+      return;
     access.guard.withoutMemoryCheck(() => {
+      if (needsDeletionMark(access, key, cell)) markDeletion(access, cell, /* emptiesRow */ false);
       for (const { place, version } of updated) removeVersion(access, place, version);
       // An update may have written the expiry too.
       if (access.typeOf(key) === undefined) keepExpiryOfDeleted(access, key);

@@ -60,6 +60,8 @@ export interface StreamSummary {
   metadata: number;
   /** The decoded trace (elements/stream-entries.ts), until its cell changes. */
   trace: unknown;
+  /** The readers of the bookmarks that all cursors share (handles/stream-pages.ts). */
+  places?: unknown[];
 }
 
 /** The index of one key. */
@@ -115,20 +117,6 @@ export class OrderTree {
       this.#bookmarks.set(reader, bookmark);
     }
     return bookmark;
-  }
-
-  /** The rank of a bookmark that `rememberCursor` has kept, or else 0. */
-  rankOfCursor(cursor: string): number {
-    return this.#bookmarks?.get(cursor)?.rank ?? 0;
-  }
-
-  /** Keeps a bookmark for readers that leave no trace but their cursor, and forgets the oldest beyond `limit`. */
-  rememberCursor(cursor: string, bookmark: Bookmark, limit: number): void {
-    const bookmarks = (this.#bookmarks ??= new Map());
-    bookmarks.delete(cursor);
-    bookmarks.set(cursor, bookmark);
-    const cursors = [...bookmarks.keys()].filter((reader) => typeof reader === 'string');
-    if (cursors.length > limit) bookmarks.delete(cursors[0]);
   }
 
   removeBookmark(reader: unknown): void {

@@ -22,17 +22,17 @@ export function needsDeletionMark({ frontier, replica }: Access, key: string, ce
   return isShown && cells.room > 0 && collectionIn(key) !== undefined && frontier.hasOthers;
 }
 
-/** Leaves the mark, and empties the map if it is folded. Returns false if the caller must still remove cells. */
-export function markDeletion(access: Access, cell: number): boolean {
+/** Returns whether the map is folded. @param emptiesRow whether the same edit also removes the fields of a row */
+export function markDeletion(access: Access, cell: number, emptiesRow: boolean): boolean {
   const { replica } = access;
   const { cells, self, slots } = replica;
-  const isEmptied =
+  const isFolded =
     replica.rows.isFolded(cell) &&
     editRow(access, cell, (edit) => {
-      for (const field of edit.fields) edit.remove(field);
+      if (emptiesRow) for (const field of edit.fields) edit.remove(field);
       edit.addTombstone(nameOf(DELETION_MARK) as FieldName);
     });
-  if (isEmptied) return true;
+  if (isFolded) return true;
   const mark = replica.findOrCreate(register.tag, cells.encode(DELETION_MARK, cell), cell);
   access.mutate(mark, (head, dot) => clear(slots, head, self, dot));
   return false;

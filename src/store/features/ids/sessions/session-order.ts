@@ -14,6 +14,7 @@ import { Trail } from '../repairs/trail.js';
 import type { Place } from '../../../data-types/versions.js';
 import type { WriteOrder } from '../repairs/write-order.js';
 import type { StoredTrail } from './stored-session.js';
+import { UnreceivedKeys } from './unreceived-keys.js';
 
 /** A place that a write overwrites or removes, whether or not it has found anything there. */
 export interface Addressed {
@@ -58,7 +59,7 @@ export class SessionOrder {
   #places = 0;
   /** Places with a record that stands for further assignments too. */
   readonly #recorded = new Set<string>();
-  #unreceived: Set<string> | 'all' | undefined;
+  #unreceived: UnreceivedKeys | undefined;
 
   constructor(access: Access, order: WriteOrder, session: string) {
     this.#access = access;
@@ -70,21 +71,18 @@ export class SessionOrder {
     return this.#doubtDot !== undefined;
   }
 
-  /** The client has written these keys at its former node, and this one lacks those writes. Undefined for any key. */
-  noteUnreceived(keys: readonly string[] | undefined): void {
-    this.#unreceived = keys === undefined ? 'all' : new Set(keys);
+  /** Call it after a move, with the keys of the client's answered writes that this node lacks. */
+  noteUnreceived(keys: unknown): void {
+    if (this.#hasMoved || this.isInDoubt) this.#unreceived = new UnreceivedKeys(keys);
   }
 
   /** Whether a key that is missing here may only be on its way from the client's former node. */
-  readonly mayLack = (key: string): boolean => {
-    const keys = this.#unreceived;
-    if (keys === undefined || (this.#doubtDot ?? 0) <= this.#order.stableDot()) return false;
-    return keys === 'all' || keys.has(key);
-  };
+  readonly mayLack = (key: string): boolean =>
+    this.#unreceived?.mayHave(key) === true && (this.#doubtDot ?? 0) > this.#order.stableDot();
 
-  /** Call it when the client deletes a key that is missing here. Returns whether it is known to have written it. */
-  noteDeletionOfMissing(key: string): boolean {
-    return this.mayLack(key) && this.#unreceived instanceof Set && this.#unreceived.delete(key);
+  /** Call it when the client has found, replaced or deleted a key here. Returns whether it had been on its way. */
+  noteKnown(key: string): boolean {
+    return this.mayLack(key) && this.#unreceived?.delete(key) === true;
   }
 
   /** Call it when the client comes from another process. */
