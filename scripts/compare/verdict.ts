@@ -58,7 +58,7 @@ export async function judge(
   const accepted = whole.steps.flatMap(({ id, forms }) => (refusals.has(id) ? [] : forms));
   const rows = new Set<number>();
   for (let program = whole; ;) {
-    const gained = intendedAcceptances(program, await outcomesOf(program), table);
+    const gained = intendedAnswers(program, await outcomesOf(program), table);
     if (gained.size > 0) {
       for (const row of gained.values()) rows.add(row);
       program = { ...program, steps: program.steps.filter(({ id }) => !gained.has(id)) };
@@ -85,18 +85,20 @@ export async function judge(
   }
 }
 
-/** By step, the rows for the writes that only the present build accepts. Such a step is its own story, and need not shrink. */
-function intendedAcceptances(
+/** By step, the rows for writes that only one build accepts, and that are their own story. Such a step need not shrink. */
+function intendedAnswers(
   program: Program,
   [before, now]: readonly [Outcome, Outcome],
   table: readonly IntendedDifference[],
 ): Map<number, number> {
   const rows = new Map<number, number>();
-  for (const step of program.steps) {
-    const code = before.refusals.get(step.id);
-    if (code === undefined || now.refusals.has(step.id) || now.fault !== undefined) continue;
-    const difference = { what: 'acceptance', subject: `step ${step.id}`, before: code, now: 'accepted' } as const;
-    const row = table.findIndex((one) => matches(one, { program: { ...program, steps: [step] }, difference }));
+  for (const step of now.fault === undefined ? program.steps : []) {
+    const [was, is] = [before.refusals.get(step.id), now.refusals.get(step.id)];
+    if ((was === undefined) === (is === undefined)) continue;
+    const what = is === undefined ? 'acceptance' : 'refusal';
+    const difference = { what, subject: `step ${step.id}`, before: was ?? 'accepted', now: is ?? 'accepted' } as const;
+    const story = { program: { ...program, steps: [step] }, difference };
+    const row = table.findIndex((one) => matches(one, story));
     if (row >= 0) rows.set(step.id, row);
   }
   return rows;

@@ -168,7 +168,7 @@ async function redis(port: number, commands: string): Promise<void> {
   const replies: Reply[] = [];
   for (let next = replyAt(bytes, 0); next !== undefined; next = replyAt(bytes, next.end)) replies.push(next.reply);
   const error = replies.flat().find((reply) => reply instanceof Error);
-  if (error !== undefined) throw refusal(error.message.split(' ')[0]!);
+  if (error !== undefined) throw refusal(/^(?:ERR (?=[A-Z_]+ ))?(\S+)/.exec(error.message)![1]!);
   if (replies.length < requests.length) throw refusal('no reply');
 }
 

@@ -25,6 +25,9 @@ const [NEVER, TIMED, ABSENT, PRESENT] = [/^never$/, /^in \d+ s$/, /^absent$/, /^
 const SETS_EXPIRY = /ttl|expire|EXPIRE| EX |tmp\./;
 const EDITS_REGISTER =
   /register'\)\.increment|registers\/.*increment|(INCRBY|INCRBYFLOAT|APPEND) \w+\.register|KEEPTTL/;
+const SETS_DOCUMENT = /collection\([^)]*\)\.set|PUT \/v1\/collections/;
+const UPDATES_DOCUMENT = /\)\.update\(|PATCH/;
+const INCREMENTS = /increment|INCRBY/;
 const REMOVES = /delete|DEL|clear|reset|take|disable|remove|trim|REM|POP|TRIM/;
 
 /** Where the programs of `npm run compare` end otherwise than on the previous release, on purpose. */
@@ -58,7 +61,7 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     issue: 'BP',
     corrects: 'the remains of an earlier key changed what is left of one that has expired in a network partition',
     what: 'value',
-    needs: [/ttl: '(5|15|45)s'|ttl=(5|15|45)000|EXPIRE \S+ (5|15|45)\b|'(5|15|45)s'\)|"expire":(5|15|45)000/, /cut/],
+    needs: [/ttl: '(5|15|45)s'|ttl=(5|15|45)000|EXPIRE \S+ (5|15|45)\b|'(5|15|45)s'\)|"expire":(5|15|45)000|START \+ (61|121)_/, /cut/],
     without: /\.register/,
     before: PRESENT,
     now: /./,
@@ -87,5 +90,53 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     needs: [/decrement/],
     before: /^INSUFFICIENT_RIGHTS$/,
     now: /^accepted$/,
+  },
+  {
+    issue: 'BP',
+    corrects: 'a deposit with an expiry overtook a debit that was not covered',
+    what: 'refusal',
+    needs: [/^(?!await).*decrement/, /bounded\([^)]*\)\.increment\(\d+, \{.*(ttl|expireAt)/],
+    before: /^accepted$/,
+    now: /^INSUFFICIENT_RIGHTS$/,
+  },
+  {
+    issue: 'BR',
+    corrects: 'deleting a bounded counter erased the deposits of a member that was down',
+    what: 'refusal',
+    needs: [/delete|DEL|SET/],
+    before: /^accepted$/,
+    now: /^MEMBER_DOWN$/,
+  },
+  {
+    issue: 'BR',
+    corrects: 'after a failover, a change of a key that the client had written was dropped',
+    what: 'refusal',
+    needs: [/update|expire|persist/],
+    before: /^accepted$/,
+    now: /^WRITES_MISSING$/,
+  },
+  {
+    issue: 'BR',
+    corrects: 'the equal fields of a set lost to an earlier write, or to a deletion',
+    what: 'value',
+    needs: [SETS_DOCUMENT, /cut|^(?!await)/],
+    before: /^(map |absent$)/,
+    now: /^map /,
+  },
+  {
+    issue: 'BR',
+    corrects: 'an update beside a deletion left a fragment',
+    what: 'value',
+    needs: [UPDATES_DOCUMENT, /delete|DEL|clear/],
+    before: /^map /,
+    now: /^(map |absent$)/,
+  },
+  {
+    issue: 'BR',
+    corrects: 'a written zero erased increments that its node had not seen',
+    what: 'value',
+    needs: [/SET \S+ (\w )?0\b/, INCREMENTS],
+    before: /^(register|map) /,
+    now: /^(register|map) /,
   },
 ];
