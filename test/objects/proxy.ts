@@ -17,6 +17,8 @@ export interface Proxy {
   status: number | undefined;
   /** Refuses everything except reads. */
   refusesWrites: boolean;
+  /** Answers the next conditional write with 409, as Amazon does if another request for the key is in progress. */
+  conflictsOnce?: boolean;
   stop(): Promise<void>;
 }
 
@@ -48,6 +50,13 @@ export async function startProxy(target: string): Promise<Proxy> {
     if (status !== undefined) {
       incoming.resume();
       response.writeHead(status).end();
+      return;
+    }
+    if (proxy.conflictsOnce === true && !isStartTest && headers['if-none-match'] !== undefined) {
+      proxy.conflictsOnce = false;
+      incoming
+        .resume()
+        .on('end', () => response.writeHead(409).end('<Error><Code>ConditionalRequestConflict</Code></Error>'));
       return;
     }
     // With the headers of the client, because the signature covers them.

@@ -31,6 +31,25 @@ export async function withKnownErrors<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
+/**
+ * Runs a write whose client would take VERSION_CHANGED for proof that another writer has won and nothing was written.
+ * Errors that prove less become ordinary failures, which leave the outcome open:
+ *
+ * - 409 says only that another request for the key, even a deletion, ran at the same time.
+ * - A repeated attempt may have met the result of the first one, whose answer was lost.
+ */
+export async function withOpenOutcomes<T>(write: () => Promise<T>): Promise<T> {
+  try {
+    return await write();
+  } catch (error) {
+    const { name, $metadata: { httpStatusCode: status, attempts = 1 } = {} } = error as Partial<S3ServiceException>;
+    if (status === 409) throw new Error('another request for the object ran at the same time; repeat the write');
+    if (attempts > 1 && (status === 412 || name === 'NoSuchKey' || name === 'NoSuchUpload'))
+      throw new Error('the answer to a first attempt was lost, so the write may be done; read the object to find out');
+    throw error;
+  }
+}
+
 /** Whether S3 expects a request to be repeated, as after `SlowDown` or a broken connection. */
 export function isTransient(error: unknown): boolean {
   const { name, code, $metadata } = error as Partial<S3ServiceException & NodeJS.ErrnoException>;

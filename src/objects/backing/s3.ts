@@ -66,7 +66,7 @@ import {
   unquoted,
   isDecompressed,
 } from './s3-headers.js';
-import { ignoringErrors, versionChanged, withKnownErrors, isTransient } from './s3-errors.js';
+import { ignoringErrors, versionChanged, withKnownErrors, withOpenOutcomes, isTransient } from './s3-errors.js';
 import { backoff } from '../../base/backoff.js';
 import { CLASS_HEADER, decodeTags, encodeTags, isStorageHeader, TAGS_HEADER } from '../buckets/storage-headers.js';
 import { DIAL_OPTIONS } from '../../base/name-lookup.js';
@@ -172,7 +172,9 @@ export class S3Backing implements BackingStore {
       return etagOf((await withKnownErrors(() => this.#client.send(request, { abortSignal }))).CopyPartResult ?? {});
     },
     complete: (upload, parts, write) =>
-      this.#ifConditionHolds(upload.key, write, () => withKnownErrors(() => this.#complete(upload, parts, write))),
+      this.#ifConditionHolds(upload.key, write, () =>
+        withKnownErrors(() => withOpenOutcomes(() => this.#complete(upload, parts, write))),
+      ),
     abort: async (upload) => void (await this.#client.send(new AbortMultipartUploadCommand(this.#upload(upload)))),
   };
 
@@ -461,9 +463,11 @@ export class S3Backing implements BackingStore {
     const target = this.#target(key);
     const [first] = parts;
     const isWhole = parts.length === 1 && first !== undefined;
-    const send = (): Promise<string> =>
+    const request = (): Promise<string> =>
       isWhole ? this.#writeWhole(target, first, write) : this.#writeInParts(target, parts, write);
     const isConditional = (write.ifMatch ?? write.ifNoneMatch) !== undefined;
+    // The cluster answers a failure of its own condition by reading the object again, which also settles a doubt.
+    const send = isConditional && write.isConditionRequired !== true ? request : () => withOpenOutcomes(request);
 
     // If the object does not exist, S3 refuses a condition with NoSuchKey.
     const etag = await this.#ifConditionHolds(
@@ -524,6 +528,7 @@ export class S3Backing implements BackingStore {
     signal: AbortSignal,
     requestWith: (body: SentBody) => PutObjectCommand | UploadPartCommand,
     attempt = 1,
+    wholeAttempts = 0,
   ): Promise<{ readonly ETag?: string | undefined }> {
     const { size, read } = part;
     const lengthAndMd5 = (): Omit<SentBody, 'Body'> => ({
@@ -539,7 +544,11 @@ export class S3Backing implements BackingStore {
     }
     // A longer body is streamed. If reading it fails, the request is aborted, and that failure is reported.
     const failed = new AbortController();
-    const Body = Readable.from(requireLength(size, read()), { objectMode: false });
+    let isWhole = false;
+    const Body = Readable.from(
+      requireLength(size, read(), () => (isWhole = true)),
+      { objectMode: false },
+    );
     let failure: unknown;
     Body.on('error', (error) => {
       failure ??= error;
@@ -552,12 +561,15 @@ export class S3Backing implements BackingStore {
       const mayRetry = failure === undefined && !part.isStreamed && attempt < STREAM_ATTEMPTS && isTransient(error);
       // After an early answer, the connection would wait for the rest of the body.
       failed.abort();
+      const { $metadata } = error as Partial<S3ServiceException>;
+      // For `withOpenOutcomes`. An attempt that has not sent the whole body cannot have stored it.
+      if ($metadata !== undefined) $metadata.attempts = wholeAttempts + 1;
       if (!mayRetry) throw failure ?? error;
     } finally {
       Body.destroy();
     }
     await delay(Math.random() * backoff(attempt, 100, 2000), undefined, { signal });
-    return this.#sendBody(part, signal, requestWith, attempt + 1);
+    return this.#sendBody(part, signal, requestWith, attempt + 1, wholeAttempts + Number(isWhole));
   }
 
   /** Deletes an object if it exists. Errors: VERSION_CHANGED if `etag` is given and does not match. */
@@ -650,10 +662,12 @@ function joined(chunks: readonly Uint8Array[]): Buffer {
 async function* requireLength(
   size: number,
   bytes: AsyncIterable<Uint8Array>,
+  onLastChunk?: () => void,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   let left = size;
   for await (const chunk of bytes) {
     left -= chunk.length;
+    if (left <= 0) onLastChunk?.();
     yield chunk;
   }
   if (left > 0) throw new Error(`the object ended ${left} bytes too early`);

@@ -36,7 +36,7 @@ import { MerganserError } from '../../base/error.js';
 import { hashText } from '../../base/hash.js';
 import { BackedCache, type BackedCacheOptions, type CacheStorage } from './backed-cache.js';
 import type { BackedPart, BackedWrite, BackingStore } from '../backing/backing-store.js';
-import { toBackingError } from '../backing/failure.js';
+import { StoreRefusal, toBackingError } from '../backing/failure.js';
 import type { StoredObject } from '../backing/whole-object.js';
 import { chooseNode, otherUploaders } from '../blobs/copies.js';
 import type { Condition, StoredHeaders } from '../object-store.js';
@@ -796,6 +796,11 @@ export class BackedBucket {
     return this.sendDirectly(key, { headers: record.headers, condition, began, send, record: () => record });
   }
 
+  #forgetCached(key: string): void {
+    this.cache.outdateRequests(key);
+    if (!this.#node.records.isFenced) this.cache.drop(key);
+  }
+
   /** Like `writeDirectly`, with any request that creates the object. */
   async sendDirectly(key: string, direct: DirectWrite): Promise<void> {
     const [{ condition }, began] = [direct, this.beginningOfWrite(direct.began)];
@@ -822,6 +827,8 @@ export class BackedBucket {
       const failure = toBackingError(error);
       // The condition has failed, so the cached version may be stale. Refresh it before the client rereads the object.
       if (failure.code === 'VERSION_CHANGED' && cached !== undefined) await this.cache.refresh(key, cached);
+      // The store may have executed the write nevertheless.
+      if (failure.code !== 'VERSION_CHANGED' && !(failure instanceof StoreRefusal)) this.#forgetCached(key);
       throw failure;
     } finally {
       this.#directWrites.delete(running);
