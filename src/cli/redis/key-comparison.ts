@@ -1,8 +1,10 @@
 /** Compares a key of two servers by its content, because equal values can have different DUMPs. */
 import { createHash } from 'node:crypto';
+import type { HashField } from '../../node/frontends/redis/dump/expiring-fields.js';
 import { registersIn, stringOf } from '../../node/frontends/redis/dump/hyperloglog-string.js';
 import type { Content } from '../../node/frontends/redis/dump/payload.js';
 import type { KeyValue } from './key-value.js';
+import { LOST_EXPIRIES } from './member-expiries.js';
 
 /** Expiries are copied as durations, so that they are independent of clocks, but late by the time of a round trip. */
 const TOLERANCE_MS = 2000;
@@ -17,9 +19,25 @@ export function differenceOf(source: KeyValue | undefined, target: KeyValue | un
   if (source === undefined) return 'only the target has it';
   if (target === undefined) return 'the target lacks it';
   if (digestOf(source.content, soon) !== digestOf(target.content, soon)) return 'the target has another value';
+  if (source.hasExpiringMembers === true) return LOST_EXPIRIES;
+  if (!haveSameFieldExpiries(source, target, soon)) return 'the target has another expiry of a field';
   const tolerance = TOLERANCE_MS + source.slackMs + target.slackMs;
   if (source.expireAt === target.expireAt || Math.abs(source.expireAt - target.expireAt) <= tolerance) return undefined;
   return 'the target has another expiry';
+}
+
+/** The digests of both values must be equal. */
+function haveSameFieldExpiries(source: KeyValue, target: KeyValue, soon: number): boolean {
+  const slackMs = source.fieldSlackMs ?? target.fieldSlackMs;
+  const tolerance = slackMs === undefined ? 0 : TOLERANCE_MS + slackMs;
+  const [ofSource, ofTarget] = [fieldsAfter(source.content, soon), fieldsAfter(target.content, soon)];
+  return ofSource.every(([, , time = 0], i) => Math.abs(time - (ofTarget[i]?.[2] ?? 0)) <= tolerance);
+}
+
+/** The fields of a hash that outlast a time, sorted by their names. */
+function fieldsAfter(content: Content, time: number): HashField[] {
+  const fields = content.type === 'hash' ? content.fields : [];
+  return fields.filter(([, , at]) => at === undefined || at > time).sort(([a], [b]) => a.compare(b));
 }
 
 function isEmptyHyperLogLog(content: Content): boolean {
@@ -45,8 +63,8 @@ function* itemsOf(content: Content, time: number): Generator<Buffer | string | n
     const registers = registersIn(content.value);
     yield registers === undefined ? content.value : stringOf(registers);
   } else if (content.type === 'hash') {
-    for (const field of content.fields.toSorted(([a], [b]) => a.compare(b)))
-      if (field[2] === undefined || field[2] > time) yield* field;
+    // KeyDB tells the time of an expiry only approximately, so it would differ between two reads.
+    for (const [name, value, at] of fieldsAfter(content, time)) yield* [name, value, Number(at !== undefined)];
   } else if (content.type === 'zset') yield* content.members.toSorted(([a], [b]) => a.compare(b)).flat();
   else if (content.type === 'stream') {
     for (const [id, fields] of content.entries) yield* [id, ...fields];

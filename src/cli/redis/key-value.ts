@@ -2,10 +2,12 @@
 import type { Redis } from 'ioredis';
 import { type Content, contentIn, payloadOf } from '../../node/frontends/redis/dump/payload.js';
 import { RedisError } from '../../node/frontends/redis/resp/redis-error.js';
+import { type ExpiringContent, isKeyDb, readMemberExpiries, withMemberExpiries } from './member-expiries.js';
 import { batchesOf, isRefusal, readByCommands } from './plain-reads.js';
 
-export interface KeyValue {
-  readonly content: Content;
+export interface KeyValue extends ExpiringContent {
+  /** Like `slackMs`, for the fields of a hash. Undefined if their expiries are exact. */
+  readonly fieldSlackMs?: number;
   /** The result of DUMP, which has more details of a stream than `payloadOf` writes. */
   readonly payload?: Buffer;
   /** By the clock of this process; infinite for never. */
@@ -21,6 +23,16 @@ const SLOW_MS = 500;
 
 /** Undefined if the key does not exist. Errors: refusals. */
 export async function readKey(server: Redis, key: Buffer): Promise<KeyValue | undefined> {
+  const [value, hasMemberExpiries] = await Promise.all([readValue(server, key), isKeyDb(server)]);
+  if (value === undefined || !hasMemberExpiries) return value;
+  const { content, expireAt, slackMs } = value;
+  const began = Date.now();
+  const expiries = await readMemberExpiries(server, key, content);
+  // Without the payload, which only KeyDB and the nodes of this release can restore.
+  return { ...withMemberExpiries(content, expiries), expireAt, slackMs, fieldSlackMs: Date.now() - began };
+}
+
+async function readValue(server: Redis, key: Buffer): Promise<KeyValue | undefined> {
   const began = Date.now();
   // Send PTTL after DUMP, so that it reveals a key that has expired or was deleted in between.
   const [dump, ttl] = await Promise.all([server.dumpBuffer(key).catch(asRefusal), server.pttl(key)]);

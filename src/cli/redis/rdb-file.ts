@@ -1,5 +1,5 @@
 /**
- * Reads a dump.rdb of Redis or Valkey: a header, records that each begin with an opcode or the form of a value, and a
+ * Reads a dump.rdb of Redis, Valkey or KeyDB: a header, records that each begin with an opcode or the form of a value, and a
  * checksum. Cost: the memory for the largest key. Sources: rdb.h and rdb.c in Redis and Valkey.
  */
 import { fstatSync, readSync } from 'node:fs';
@@ -10,6 +10,7 @@ import { readForm, withTrailer } from '../../node/frontends/redis/dump/payload.j
 import { RedisError } from '../../node/frontends/redis/resp/redis-error.js';
 import { APPEND_ONLY_REMEDY } from '../files.js';
 import type { KeyValue } from './key-value.js';
+import { type MemberExpiries, withMemberExpiries } from './member-expiries.js';
 
 export interface RdbKey {
   readonly database: number;
@@ -37,6 +38,9 @@ export class RdbFile {
   #checksum: Buffer = Buffer.alloc(8);
   #database = 0;
   #expireAt = Number.POSITIVE_INFINITY;
+  /** Those of the last key, and the member that the next one belongs to. */
+  #memberExpiries: MemberExpiries = new Map();
+  #expiringMember = '';
   #hasEnded = false;
   /** The sources of the functions that were read so far. */
   readonly libraries: Buffer[] = [];
@@ -59,10 +63,15 @@ export class RdbFile {
     if (/\.\d+\.base\.rdb$/.test(this.#name)) throw this.#baseError();
     this.#size = fstatSync(this.#descriptor).size;
     this.#next((reader) => reader.take(HEADER_BYTES));
+    // A key is complete only when the next one begins, because the expiries of its members follow it.
+    let last: RdbKey | undefined;
     while (!this.#hasEnded) {
       const key = this.#next((reader) => this.#readRecord(reader));
-      if (key !== undefined) yield key;
+      if (key === undefined) continue;
+      if (last !== undefined) yield this.#completed(last);
+      last = key;
     }
+    if (last !== undefined) yield this.#completed(last);
     const computed = this.#checksum;
     const stored = this.#next((reader) => reader.take(computed.length));
     // With "rdbchecksum no", the checksum is zero.
@@ -72,6 +81,13 @@ export class RdbFile {
     const isMark = rest === END_MARK_BYTES && END_MARK.test(this.#next((reader) => reader.take(rest)).toString());
     if (rest > 0 && !isMark)
       throw this.#error(`more follows the dump, as in an append-only log; ${APPEND_ONLY_REMEDY}`);
+  }
+
+  #completed(key: RdbKey): RdbKey {
+    const [{ value }, expiries] = [key, this.#memberExpiries];
+    if (expiries.size === 0) return key;
+    this.#memberExpiries = new Map();
+    return { ...key, value: value && { ...value, ...withMemberExpiries(value.content, expiries) } };
   }
 
   /** Records do not state their length, so `read` is repeated with more bytes until they suffice. */
@@ -108,13 +124,15 @@ export class RdbFile {
     else if (code === IDLE) reader.skipLengths(1);
     else if (code === SIZES) reader.skipLengths(2);
     else if (code === SLOT_INFO) reader.skipLengths(3);
-    else if (code === AUX) this.#noteProperty(reader.readString().toString(), reader.readString().toString());
+    else if (code === AUX) this.#noteProperty(reader.readString().toString(), reader.readString().toString('latin1'));
     else return this.#readKey(reader, code);
     return undefined;
   }
 
   #noteProperty(name: string, value: string): void {
     if (name === 'aof-base' && value === '1') throw this.#baseError();
+    if (name === 'keydb-subexpire-key') this.#expiringMember = value;
+    if (name === 'keydb-subexpire-when') this.#memberExpiries.set(this.#expiringMember, Number(value));
     if (name === 'ctime' && /^\d{1,11}$/.test(value)) this.savedAt = new Date(1000 * Number(value));
   }
 

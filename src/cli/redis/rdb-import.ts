@@ -15,6 +15,7 @@ import { ClusterNodes } from './cluster-nodes.js';
 import { copyFunctions, type RedisFlags } from './copy.js';
 import { differenceOf, outlasts } from './key-comparison.js';
 import { type KeyValue, readKey, writeKey } from './key-value.js';
+import { LOST_EXPIRIES } from './member-expiries.js';
 import { batchesOf, isRefusal } from './plain-reads.js';
 import { RdbFile, type RdbKey } from './rdb-file.js';
 import { connectTo, nodeAsServer, reportOutages } from './server-connection.js';
@@ -54,6 +55,8 @@ async function importFile(read: () => RdbFile, flags: ImportFlags & RedisFlags):
     for (const { database, key, value } of file.keys()) {
       if (value === undefined) failed.set(shownKey(key, database), 'it is an array, or has the type of a module');
       if (value === undefined || outlasts(value, Date.now())) total++;
+      if (flags.dryRun === true && value?.hasExpiringMembers === true && outlasts(value, Date.now()))
+        failed.set(shownKey(key, database), LOST_EXPIRIES);
       line.show(`checking ${bar(file.progress)}`);
     }
     if (flags.dryRun !== true) await load(read(), flags, failed, line);

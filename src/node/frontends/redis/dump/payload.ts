@@ -113,7 +113,19 @@ const READERS_BY_FORM: ReadonlyMap<number, FormReader> = new Map<number, FormRea
 
 /** Decodes a payload. Errors: ERR if it is damaged or has an unsupported type; any error of `countMemory`. */
 export function contentIn(payload: Buffer, countMemory: CountMemory): Content {
-  return readCompletely(payload, countMemory, (reader) => readForm(reader, reader.readByte()));
+  return readCompletely(payload, countMemory, (reader) => {
+    const content = readForm(reader, reader.readByte());
+    // KeyDB appends the time of the key's last write as a property (cluster.cpp).
+    if (!reader.isAtEnd) skipKeyDbTimestamp(reader);
+    return content;
+  });
+}
+
+function skipKeyDbTimestamp(reader: PayloadReader): void {
+  const PROPERTY = 250;
+  if (reader.readByte() !== PROPERTY || reader.readString().toString() !== 'mvcc-tstamp')
+    throw new RangeError('bytes follow the value');
+  reader.readString();
 }
 
 /** Errors: ERR for an unknown form; `RangeError` for damaged bytes. */
