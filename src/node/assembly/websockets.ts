@@ -29,6 +29,7 @@ import { noteCredentials } from '../access/strangers.js';
 import { isToken } from '../access/token-text.js';
 import { type Answer, answer as answerPeer, PROOF_HEADER } from '../cluster/peers/peer-proof.js';
 import { CERTIFICATE_HEADER, MEMBER_HEADER, PEER_SOCKET } from '../cluster/peers/peer-socket.js';
+import { lacksDocName, onlyYWebsocket } from '../frontends/yjs/hocuspocus.js';
 import type { Hosts } from '../http/hosts.js';
 import type { Origins } from '../http/origins.js';
 import type { RefusalLog } from '../http/refusal-log.js';
@@ -142,7 +143,7 @@ export class WebSocketEndpoints {
     const { hosts, origins, refusals } = this.#rules;
     const refusal = hosts.proxyRefusal(request.headers) ?? hosts.refusal(host) ?? origins.refusal(origin, host);
     if (refusal !== undefined) refusals.note(refusal);
-    const key = documentKey(path);
+    const key = lacksDocName(path) ? '' : documentKey(path);
     // Browsers hide the reason for a refused upgrade from the page. The sockets of clients and editors are therefore
     // opened, and closed with the reason.
     if (path === '/client')
@@ -157,7 +158,7 @@ export class WebSocketEndpoints {
           // Deliver a long message as a list of fragments, because joining them at once would block the node.
           receiveInFragments(editor, request.socket);
           this.#longMessagePace.add(editor, request.socket);
-          handlers.doc(editor, refusal, request.socket, key, token);
+          handlers.doc(editor, refusal ?? (key === '' ? onlyYWebsocket() : undefined), request.socket, key, token);
         });
       const preparing = refusal === undefined ? handlers.access.prepare(token) : undefined;
       if (preparing === undefined) upgrade();

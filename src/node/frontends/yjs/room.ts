@@ -40,6 +40,7 @@ import { closeToFreeMemory, type TcpConnection } from '../../memory/connection-m
 import type { MessagePace } from '../../runtime/message-pace.js';
 import { TaskQueue } from '../../runtime/task-queue.js';
 import { RoomAwareness } from './awareness.js';
+import { isOfHocuspocus, onlyYWebsocket } from './hocuspocus.js';
 import { Editor } from './editor.js';
 import {
   AWARENESS,
@@ -340,6 +341,7 @@ export class Room {
       try {
         // `splice` empties `fragments`, so that their memory can be freed once they are joined.
         const message = fragments.length === 1 ? (fragments[0] as Uint8Array) : yield* joinInSteps(fragments.splice(0));
+        if (!editor.isGreeted && isOfHocuspocus(message)) editor.socket.close(REFUSED, onlyYWebsocket().message);
         const { recorder, key } = this.#options;
         const code = message[0] === SYNC ? SYNC_CODE : AWARENESS_CODE;
         recorder.count(code);
