@@ -312,7 +312,9 @@ export const MAX_MERGED_GROUPS: number = 10_000;
 
 /** The ids of writes: their length, and how long nodes remember them. */
 export const MAX_WRITE_ID_CHARACTERS: number = 1024;
-export const DEFAULT_ID_RETENTION_MS: number = 3_600_000;
+export const DEFAULT_ID_RETENTION_MS: number = 86_400_000;
+/** Older ids stay only while there is room for them. */
+export const RECENT_IDS_MS: number = 3_600_000;
 /** In a table: its rows, its values and the entries of `by`. In a series: its steps. */
 export const MAX_TOTAL_ROWS: number = 20_000;
 export const MAX_TOTAL_FIGURES: number = 32;

@@ -146,7 +146,7 @@ program
   .option('--buckets <n>', 'buckets that a window holds, up to twice its keep (default: 3000)')
   .option('--fields <n>', 'fields of a document (default: 10)')
   .option('--updated', 'documents are changed after their first write')
-  .option('--ids <n>', 'writes with an id within the --id-retention (default: 0)')
+  .option('--ids <n>', 'writes with an id per hour (default: 0)')
   .option('--totals <n>', 'live totals or tables over all keys, as on a board (default: 0)')
   .option('--writes <n>', 'writes per second in all regions together (default: 10k, fewer for logs and documents)')
   .option('--node-memory <size>', 'the --max-memory of a node (default: 16gb)')

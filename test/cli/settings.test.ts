@@ -35,7 +35,7 @@ describe('a setting', () => {
         flushMs: 12,
         compress: true,
         graceMs: 10_000,
-        idRetentionMs: 3_600_000,
+        idRetentionMs: 86_400_000,
         standbyRights: 'minimal',
         joinMs: 5_000,
         stopMs: 8_000,

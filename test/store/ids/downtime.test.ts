@@ -38,3 +38,16 @@ it('two nodes that have aged the same ids are no duplicates of each other', () =
   load(b)(c);
   expect([c.ids.hasDuplicates, book(c)]).toEqual([false, true]);
 });
+
+it('the ids of an earlier process age with a clock that a test moves', () => {
+  const lab = new Lab();
+  const node = lab.start('a', { incarnation: 2, ahead: 2 * NIGHT_MS });
+  node.store.ids.limits.retentionMs = 20_000;
+  node.store.replica.expiryIndex.clock.followsJumps = () => true;
+  load(run('a', 1, 6000, book))(node.store);
+  lab.wait(1000);
+  expect(book(node.store)).toBe(true);
+  node.ahead += NIGHT_MS;
+  lab.wait(1000);
+  expect(book(node.store)).toBe(false);
+});

@@ -3,6 +3,7 @@
  * down. The clock of such a queue (records.ts) resumes at its latest record, and is saved at doubling intervals, so that
  * frequent restarts cannot stop it.
  */
+import type { Replica } from '../../../replica/replica.js';
 import type { RecordQueue, Records } from './records.js';
 
 const FIRST_SAVE_MS = 2000;
@@ -13,25 +14,34 @@ interface Clock {
   offset: number;
   readonly startedAt: number;
   savedAt: number;
+  /** The wall clock at the last reading. */
+  wall: number;
+  time: number;
 }
 
 export class QueueClocks {
   readonly #records: Records;
   readonly #clocks = new WeakMap<RecordQueue, Clock>();
+  readonly #replica: Replica;
 
-  constructor(records: Records) {
+  constructor(records: Records, replica: Replica) {
+    this.#replica = replica;
     this.#records = records;
   }
 
   /** Returns the time with which to compare the records of the queue. @param now of a monotonic clock */
   advance(queue: RecordQueue, now: number, retentionMs: number): number {
     const records = this.#records;
-    const clock = this.#clocks.get(queue) ?? { offset: Number.NEGATIVE_INFINITY, startedAt: now, savedAt: now };
+    const { wall } = this.#replica.clock;
+    const never = Number.NEGATIVE_INFINITY;
+    const clock = this.#clocks.get(queue) ?? { offset: never, startedAt: now, savedAt: now, wall, time: never };
     this.#clocks.set(queue, clock);
     const saved = records.about('clock', queue.name);
     const savedTimes = saved.flatMap((record) => records.contentOf<[time: number]>(record));
-    const time = Math.max(now + clock.offset, queue.latestTime, ...savedTimes);
-    clock.offset = time - now;
+    // A test that moves the clock means that time has passed.
+    const moved = this.#replica.expiryIndex.clock.followsJumps() ? clock.time + wall - clock.wall : never;
+    const time = Math.max(now + clock.offset, moved, queue.latestTime, ...savedTimes);
+    [clock.offset, clock.wall, clock.time] = [time - now, wall, time];
     const intervalMs = Math.min(clock.savedAt - clock.startedAt, retentionMs / SAVES_PER_RETENTION);
     if (now - clock.savedAt < Math.max(FIRST_SAVE_MS, intervalMs)) return time;
     clock.savedAt = now;

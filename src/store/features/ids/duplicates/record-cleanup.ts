@@ -2,6 +2,8 @@
  * Shrinks receipts to pages of hashes, and removes the records that have served (records.ts). A record stays until it
  * is causally stable, so duplicates from a cut of any length meet, unless memory runs short. Once an evicted
  * server is given up (forgetting/frontier.ts), only the ids from before that, and the takes, still wait for it.
+ *
+ * If memory is short, the ids that are older than an hour go first. Only then do receipts shrink, and recent ids go.
  */
 import type { VersionVector } from '../../../../crdt/version-vector.js';
 import type { Replica } from '../../../replica/replica.js';
@@ -9,6 +11,7 @@ import { answersFor } from '../undoing/corrections.js';
 import type { Duplicates } from './duplicates.js';
 import { KINDS } from './record-kinds.js';
 import { type IdRecord, type RecordQueue, type Records, weightOf } from './records.js';
+import { RECENT_IDS_MS } from '../../../../base/limits.js';
 import { assert } from '../../../../base/assert.js';
 import { QueueClocks } from './queue-clocks.js';
 import type { Access } from '../../../writes/access.js';
@@ -48,6 +51,10 @@ export class RecordCleanup {
   forced: { readonly at: number; readonly ageMs: number } | undefined;
   /** When it last made receipts shrink before all members had them. */
   shrunkAt: number = Number.NEGATIVE_INFINITY;
+  /** When an id that was no longer recent last gave way, and how old that was. */
+  shortened: { readonly at: number; readonly ageMs: number } | undefined;
+  /** The ids that this process has removed before the end of the retention. */
+  forgottenEarly = 0;
   readonly #replica: Replica;
   readonly #records: Records;
   readonly #duplicates: Duplicates;
@@ -59,6 +66,8 @@ export class RecordCleanup {
   #writesAtLastRun = 0;
   /** When a member was last away, by the monotonic clock. */
   #apartAt = Number.NEGATIVE_INFINITY;
+  /** The same by the clock of the records. */
+  #apartTime = Number.NEGATIVE_INFINITY;
 
   constructor({ replica, frontier }: Access, records: Records, duplicates: Duplicates, limits: IdLimits) {
     this.#replica = replica;
@@ -66,21 +75,30 @@ export class RecordCleanup {
     this.#records = records;
     this.#duplicates = duplicates;
     this.#limits = limits;
-    this.#clocks = new QueueClocks(records);
+    this.#clocks = new QueueClocks(records, replica);
   }
 
   get #now(): number {
     return Math.min(this.#replica.clock.wall, this.#replica.expiryIndex.clock.now());
   }
 
+  /** For how long an id is recent. */
+  get recentMs(): number {
+    return Math.min(this.#limits.retentionMs, RECENT_IDS_MS);
+  }
+
   /** Returns whether another call should follow at once. */
   run(monotonic: number): boolean {
     const [{ cluster }, frontier] = [this.#replica, this.#frontier];
-    if (frontier.awaited('ids').length > 0 && this.#records.bytes > SHARE_FOR_EVICTED * this.#limits.budgetBytes())
+    const excess = this.#records.bytes - SHARE_FOR_EVICTED * this.#limits.budgetBytes();
+    if (frontier.awaited('ids').length > 0 && excess > 0) {
+      if (this.#forgetOld(frontier.stable('ids'), excess)) return true;
       frontier.giveUp('ids');
+    }
     const stable = frontier.stable('ids');
     this.#keptUpTo = frontier.keptUpTo('ids') + SHRINKING_MS;
-    if (cluster.unreachable().length + cluster.absent().length > 0 || this.#hasEvicted) this.#apartAt = monotonic;
+    if (cluster.unreachable().length + cluster.absent().length > 0 || this.#hasEvicted)
+      [this.#apartAt, this.#apartTime] = [monotonic, this.#now];
     const batches = Math.min(MAX_BATCHES, 1 + Math.floor((this.#records.writes - this.#writesAtLastRun) / BATCH));
     this.#writesAtLastRun = this.#records.writes;
     let hasMore = true;
@@ -96,7 +114,8 @@ export class RecordCleanup {
   /** Returns the number of removed records, counting each receipt of a block. */
   #clean(queue: RecordQueue, stable: VersionVector, monotonic: number): number {
     const { kind, node } = queue;
-    const [{ end }, { retentionMs }] = [KINDS[kind], this.#limits];
+    const { end } = KINDS[kind];
+    const retentionMs = end === 'retained' ? this.recentMs : this.#limits.retentionMs;
     if (end === 'paid' || !this.#replica.cluster.isSelfOrHeirOf(node)) return 0;
     if (end !== 'shrunk' && this.#frontier.isStranded) return 0;
     if (end === 'orphaned')
@@ -121,7 +140,7 @@ export class RecordCleanup {
     const receipts = this.#oldest(queue, isStable);
     const waitedMs = Math.abs(now - (receipts[0]?.time ?? now));
     const isDue = totalWeight(receipts) >= BATCH || waitedMs > Math.min(MAX_PAGE_WAIT_MS, retentionMs / 4);
-    return isDue && answersFor(this.#replica, queue) ? this.#shrink(receipts) : 0;
+    return isDue && answersFor(this.#replica, queue) ? this.#shrink(receipts, /* isEarly */ this.#hasEvicted) : 0;
   }
 
   #isOwn({ node, incarnation }: RecordQueue): boolean {
@@ -146,7 +165,8 @@ export class RecordCleanup {
     return found;
   }
 
-  #shrink(receipts: readonly IdRecord[]): number {
+  /** @param isEarly whether some server may lack them, so that their page must still meet its receipts */
+  #shrink(receipts: readonly IdRecord[], isEarly: boolean): number {
     for (const receipt of receipts) {
       assert(receipt.queue.node === this.#replica.node, 'only its own node shrinks a receipt');
       assert(!this.#duplicates.isNeeded(receipt), 'a duplicate never enters a page');
@@ -155,11 +175,22 @@ export class RecordCleanup {
     for (const [i, receipt] of receipts.entries()) {
       hashes += this.#records.hashesOf(receipt);
       weight += weightOf(receipt);
-      if (weight < BATCH && i < receipts.length - 1) continue;
-      if (hashes !== '') this.#records.write('page', '', hashes);
+      const next = receipts[i + 1];
+      const since = isEarly ? undefined : this.#agesSince(receipt);
+      const isAsOld = next !== undefined && (since === undefined || next.time - since <= MAX_PAGE_WAIT_MS);
+      if (weight < BATCH && isAsOld) continue;
+      if (hashes !== '') this.#records.writePage(hashes, weight, isEarly, since);
       [hashes, weight] = ['', 0];
     }
     return this.#remove(receipts);
+  }
+
+  /**
+   * An id ages from its write, or from the end of an outage. Undefined for one of an earlier process, which ages from
+   * now, because the cluster may have been down.
+   */
+  #agesSince(receipt: IdRecord): number | undefined {
+    return this.#isOwn(receipt.queue) ? Math.max(receipt.time, this.#apartTime) : undefined;
   }
 
   #remove(records: readonly IdRecord[]): number {
@@ -172,6 +203,7 @@ export class RecordCleanup {
     const { bytes, pageBytes, queues } = this.#records;
     const budget = this.#limits.budgetBytes();
     if (bytes <= budget) return false;
+    if (this.#forgetOld(stable, bytes - budget)) return true;
     if (pageBytes > SHARE_OF_PAGES * bytes) return this.#forget(this.#pagesToForget(stable, bytes - budget));
     const longestFirst = [...queues.values()].filter(({ kind }) => kind !== 'page').sort((a, b) => b.weight - a.weight);
     const isUrgent = bytes > OVERDRAFT * budget && this.#limits.isNearlyFull();
@@ -181,10 +213,40 @@ export class RecordCleanup {
       const records = this.#middle(queue, bytes - budget, BATCH);
       if (records.length === 0) continue;
       if (queue.kind !== 'receipt' || !isOwn) return this.#forget(records);
-      if (records.some(({ actor, dot }) => stable.get(actor) < dot)) this.shrunkAt = this.#now;
-      return this.#shrink(records) > 0;
+      const isEarly = records.some(({ actor, dot }) => stable.get(actor) < dot);
+      if (isEarly) this.shrunkAt = this.#now;
+      return this.#shrink(records, isEarly || this.#hasEvicted) > 0;
     }
     return false;
+  }
+
+  /** Removes the oldest ids that are no longer recent, and that no duplicate has yet to meet. Returns whether there were any. */
+  #forgetOld(stable: VersionVector, excessBytes: number): boolean {
+    const hasMet = ({ actor, dot, time, shrunk }: IdRecord): boolean =>
+      shrunk?.isEarly === false || (stable.get(actor) >= dot && time > this.#keptUpTo);
+    const until = this.#now - RECENT_IDS_MS;
+    const old: IdRecord[] = [];
+    for (const queue of this.#records.queues.values()) {
+      // The receipts of a node that has gone never shrink.
+      if (queue.kind !== 'page' && (queue.kind !== 'receipt' || queue.node === this.#replica.node)) continue;
+      let left = BATCH;
+      for (const record of queue.oldestFirst()) {
+        if (record.time > until || left === 0) break;
+        if (!hasMet(record) || this.#duplicates.isNeeded(record)) continue;
+        old.push(record);
+        left--;
+      }
+    }
+    let freed = 0;
+    const going = old
+      .sort((a, b) => a.time - b.time)
+      .slice(0, BATCH)
+      .filter(({ bytes }) => (freed += bytes) - bytes < excessBytes);
+    const latest = going.at(-1);
+    if (latest === undefined) return false;
+    const ageMs = this.#now - latest.time;
+    if (ageMs < this.#limits.retentionMs) this.shortened = { at: this.#now, ageMs };
+    return this.#removeEarly(going);
   }
 
   /** The oldest pages that no member or evicted server needs, or else some from the middle of the outage. */
@@ -226,6 +288,14 @@ export class RecordCleanup {
   #forget(records: readonly IdRecord[]): boolean {
     const latest = records.at(-1);
     if (latest !== undefined) this.forced = { at: this.#now, ageMs: Math.max(0, this.#now - latest.time) };
+    return this.#removeEarly(records);
+  }
+
+  #removeEarly(records: readonly IdRecord[]): boolean {
+    const due = this.#now - this.#limits.retentionMs;
+    for (const record of records)
+      if (record.time > due && (record.queue.kind === 'page' || record.queue.kind === 'receipt'))
+        this.forgottenEarly += record.shrunk?.writes ?? weightOf(record);
     return this.#remove(records) > 0;
   }
 }

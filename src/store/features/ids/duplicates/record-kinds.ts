@@ -14,7 +14,7 @@ export interface Declaration {
    *
    *   shrunk     once it is stable, and only its hashes remain, in a page. An heir waits for the retention instead
    *   met        after the retention, once the receipts of all members have met it
-   *   retained   after the retention, once it is stable
+   *   retained   after the retention or an hour, once it is stable
    *   stable     once it is stable
    *   settled    once it is stable, and no duplicate is due anywhere
    *   orphaned   with the queue that it refers to
@@ -30,7 +30,10 @@ export const KINDS: Readonly<Record<RecordKind, Declaration>> = {
   repetition: { code: 1, isIndexed: true, reader: 'duplicates', keys: 'effects', end: 'retained' },
   /** The effects of a duplicate on bounded counters, which wait for rights. Or on sketches, with their writer, until an upgrade. */
   debt: { code: 2, isIndexed: false, reader: 'duplicates', keys: 'effects', end: 'paid' },
-  /** The hashes of receipts that no duplicate can meet any more. By a hash: those of one HTTP request, and its reply. */
+  /**
+   * The hashes of shrunk receipts, their number, and whether they have shrunk before all servers had them. By a hash:
+   * those of one HTTP request, and its reply.
+   */
   page: { code: 3, isIndexed: true, reader: 'duplicates', keys: 'none', end: 'met' },
   /** By session: the writes that a node has executed at their first sending (originals.ts). */
   originals: { code: 4, isIndexed: true, reader: 'duplicates', keys: 'none', end: 'retained' },

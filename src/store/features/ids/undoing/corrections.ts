@@ -42,6 +42,8 @@ export function answersFor({ cluster, node, incarnation }: Replica, queue: Recor
 }
 
 export class Corrections {
+  /** The duplicates that this process has taken back. */
+  undone = 0;
   readonly #parts: Parts;
   readonly #refusedAt = new WeakMap<IdRecord, number>();
 
@@ -83,6 +85,7 @@ export class Corrections {
           records.delete(record);
         }),
       );
+      if (record.queue.kind === 'receipt' || record.queue.kind === 'repetition') this.undone++;
       return true;
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
