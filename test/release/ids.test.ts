@@ -1,0 +1,68 @@
+/** Beside a node of the previous release, a write counts once, whichever release and interface gets it again. */
+import { expect, it } from 'vitest';
+import { DelayedLink } from '../../src/node/index.js';
+import { RawClient } from '../node/frontends/redis/raw-client.js';
+import { aClient, aNode, atTheEnd, urlOf } from '../node/nodes.js';
+import { freePort } from '../processes/free-port.js';
+import { RegionProcess } from '../processes/region-process.js';
+import { PREVIOUS_PROGRAM } from './previous-build.js';
+
+async function consumersAt(url) {
+  const [db, redis] = [await aClient(url.replace(/^http/, 'ws')), await RawClient.open(url)];
+  const send = {
+    sdk: (key, n) => db.counter(key).increment(n, { id: 'call' }),
+    async http(key, n) {
+      const request = { method: 'POST', headers: { 'idempotency-key': 'call' }, body: `{"increment":${n}}` };
+      const response = await fetch(`${url.replace(/^ws/, 'http')}/v1/counters/${key}`, request);
+      await response.text();
+      return response.status;
+    },
+    async redis(key, n) {
+      for (const line of ['MULTI', 'MG.ONCE call', `INCRBY ${key} ${n}`, 'EXEC']) await redis.call(...line.split(' '));
+    },
+  };
+  return { db, send };
+}
+
+it('in each pair of releases and interfaces, also while the regions are cut apart', async () => {
+  const port = await freePort(new Set());
+  const settings = { node: 'us', region: 'us', cluster: 'ids', join: [], flags: ['--advertise', 'none'] };
+  const previous = new RegionProcess({ ...settings, port, program: PREVIOUS_PROGRAM }, (reason) => {
+    throw reason;
+  });
+  const link = new DelayedLink({ oneWayMs: 1 });
+  atTheEnd(() => Promise.all([previous.kill(), link.close()]));
+  await previous.start();
+  const join = [`ws://127.0.0.1:${await link.portTo(port)}`];
+  const node = await aNode({ region: 'eu', cluster: 'ids', advertise: [], join });
+  const [old, present] = [await consumersAt(previous.url), await consumersAt(urlOf(node))];
+  const keys: string[] = [];
+  const deliverTwice = async (name, between) => {
+    for (const [order, from, to] of [
+      ['up', old, present],
+      ['down', present, old],
+    ])
+      for (const first of Object.keys(old.send))
+        for (const second of Object.keys(old.send)) {
+          const key = `${name}-${order}-${first}-${second}`;
+          keys.push(key);
+          await from.send[first](key, 5);
+          await between(to.db, key);
+          const status = await to.send[second](key, 5);
+          if (first === 'http' && second === 'http') expect(status).toBe(204);
+        }
+  };
+  await deliverTwice('linked', (db, key) => expect.poll(() => db.counter(key).value()).toBe(5));
+  link.cut();
+  await deliverTwice('cut', () => undefined);
+  await old.send.http('refunded', -3);
+  await present.send.http('refunded', 8);
+  keys.push('refunded');
+  link.heal();
+  await expect.poll(() => old.db.counter('refunded').value()).toBe(5);
+  const wrong = async ({ db }) => {
+    const values = await Promise.all(keys.map((key) => db.counter(key).value()));
+    return keys.filter((_, i) => values[i] !== 5);
+  };
+  await expect.poll(() => Promise.all([old, present].map(wrong))).toEqual([[], []]);
+});
