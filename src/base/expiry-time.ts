@@ -1,8 +1,7 @@
 /** The options with which writes set the expiry of a key, for the store and its clients. */
 import { describeValue, wrongArgument } from './argument.js';
 import { MerganserError } from './error.js';
-import { parseRetention } from './retention.js';
-import type { Duration } from './units.js';
+import { type Duration, parseDuration } from './units.js';
 
 /** When a key expires. Without either option a write leaves the expiry as it is; `register.set` removes it. */
 export interface ExpiryOptions {
@@ -48,7 +47,7 @@ export function timeAfter(ttl: Duration, now: number): number {
 
 /** Returns milliseconds. Errors: BAD_ARGUMENT. */
 export function checkTtl(ttl: Duration): number {
-  const ms = typeof ttl === 'string' ? parseRetention(ttl) : ttl;
+  const ms = typeof ttl === 'string' ? parseDuration(ttl) : ttl;
   if (typeof ms === 'number' && ms > 0) return ms;
   throw wrongArgument('ttl must be a positive number of milliseconds, a time like 30m, or Infinity for never', ttl);
 }

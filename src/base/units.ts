@@ -1,4 +1,5 @@
 /** Parses durations and sizes as people, Go, Docker and Kubernetes write them, and formats them. */
+import { MerganserError } from './error.js';
 
 /** Milliseconds, or a text with units, such as `1h30m`. */
 export type Duration = number | string;
@@ -12,8 +13,16 @@ const TIME_UNITS: readonly (readonly [names: RegExp, ms: number])[] = [
   [/^(?:w|weeks?)$/i, 604_800_000],
 ];
 
-/** Returns milliseconds; undefined unless each number has a unit, and the units descend. */
+/** Like `parseDurationText`, for a setting or an argument. Errors: BAD_ARGUMENT for `6M`, which elsewhere means months. */
 export function parseDuration(text: string): number | undefined {
+  const [, n] = /^(\d{1,15}(?:\.\d{1,6})?)\s*M$/.exec(text.trim()) ?? [];
+  if (n === undefined) return parseDurationText(text);
+  const remedy = `write '${n}m' for minutes, or '${Math.round(30 * Number(n))}d' for months of 30 days`;
+  throw new MerganserError('BAD_ARGUMENT', `'${n}M' is ambiguous; ${remedy}`);
+}
+
+/** Returns milliseconds; undefined unless each number has a unit, and the units descend. */
+export function parseDurationText(text: string): number | undefined {
   let [rest, sum, previous] = [text.trim(), 0, Number.POSITIVE_INFINITY];
   do {
     const [part = '', amount, unit = ''] = /^(\d{1,15}(?:\.\d{1,6})?)\s*([a-z]+)\s*/i.exec(rest) ?? [];

@@ -1,5 +1,5 @@
 /** The options of a window that are times. */
-import { parseRetention } from './retention.js';
+import { parseDuration } from './units.js';
 
 /** Converts a `bucket` or `keep` such as `'30d'` to milliseconds. Other values stay, for the check of their range. */
 export function withSpansInMs<Options extends object>(
@@ -8,7 +8,7 @@ export function withSpansInMs<Options extends object>(
   let converted = options as Record<string, unknown>;
   for (const name of ['bucket', 'keep']) {
     const span = converted[name];
-    if (typeof span === 'string') converted = { ...converted, [name]: parseRetention(span) ?? span };
+    if (typeof span === 'string') converted = { ...converted, [name]: parseDuration(span) ?? span };
   }
   return converted as never;
 }

@@ -64,7 +64,6 @@ import type {
   QueryTotalsOptions,
   TotalsTable,
 } from '../store/features/totals/totals-request.js';
-import { parseRetention } from '../base/retention.js';
 
 /** Options of `take`. */
 export interface TakeCallOptions<T> extends TakeOptions<T>, WriteOptions, Pick<RightsOptions, 'timeoutMs'> {}
@@ -481,8 +480,6 @@ export class Collection<T extends object = AnyDocument, Input = never> extends C
   /** @param replaces whether the policy replaces the stored one, as in `configure`, instead of being declared */
   #encodePolicy(policy: CollectionPolicy, replaces: boolean): unknown {
     const { ttl, ...rest } = checkKnown(policy, POLICY_OPTIONS);
-    // Only for the warning; the node reads the text.
-    if (typeof ttl === 'string') parseRetention(ttl);
     // Send an infinite `ttl` as null, because Infinity cannot be encoded.
     return toOperand(
       toSentSelection(withoutUndefined({ ...rest, ttl: ttl === Infinity ? null : ttl, name: this.name, replaces })),

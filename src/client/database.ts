@@ -49,8 +49,6 @@ import { isSame } from './same.js';
 import type { KeySettings } from '../store/api/key-settings.js';
 import type { WriteOutcome } from '../base/write-id.js';
 import type { LeaseStatus } from '../store/replica/lease-ports.js';
-import { retentionWarnings } from '../base/retention.js';
-import { warn } from './warn.js';
 
 export interface Connected {
   readonly url: string;
@@ -146,7 +144,6 @@ export class Database extends KeyWrites {
     let addresses = clientUrls(urls);
     const settings = (this.#settings = resolveConnectOptions(options));
     const { token } = settings;
-    retentionWarnings.set('client', warn);
     // With `ca`, default to TLS, because the caller expects the node to be verified before it receives the token. The
     // browser bundle (`IN_PAGE`) omits this code.
     if (!IN_PAGE && settings.ca !== undefined) addresses = encryptedClientUrls(urls);

@@ -17,11 +17,7 @@ const PAGE_KEYS = 2000;
 
 /** Reads page after page, until there are no more keys or the limit is reached. Rejects with BAD_ARGUMENT. */
 export async function listKeys(calls: Calls, prefix = '', options: KeysOptions = {}): Promise<string[]> {
-  const {
-    limit,
-    after = '',
-    call: callOptions,
-  } = withCallerErrors(() => pageOptions(options, Number.POSITIVE_INFINITY));
+  const { limit, after = '', call: callOptions } = withCallerErrors(() => pageOptions(options));
   if (limit !== Number.POSITIVE_INFINITY) checkWhole('limit', limit, 0);
   const keys: string[] = [];
   const startedAt = performance.now();

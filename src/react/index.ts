@@ -90,7 +90,7 @@ export function useDocument<T extends object>(
 }
 
 /**
- * The members that are present, by default at most 1,000. If `member` is given, that member also joins, and stays
+ * The members that are present. If `member` is given, that member also joins, and stays
  * present until the last component that uses it unmounts.
  * @param meta JSON that the others see, such as a name or the position of a cursor
  */

@@ -281,7 +281,7 @@ describe('a window', () => {
       lab.run(20_000);
     }
     const sums = [a, b].map(({ store }) => [
-      store.window('calls').series(at, at + 1000, 1000)[0],
+      store.window('calls').sum(0, at + 1000),
       store.window('calls').sum(0, 2 * at),
     ]);
     expect(sums).toEqual([

@@ -16,7 +16,11 @@ it("a subscriber has SIPp's figures through a restart and a cut, and a killed sw
     db.presence(key).subscribeCount((count) => (board[key] = count));
   db.counter('balance/acme').subscribe((cents) => (board.balance = cents));
   // Unlike "today", the last hours include a midnight.
-  db.window('revenue').subscribe(({ sums }) => (board.cents = sums.reduce((a, b) => a + b)), 7_200_000, 3_600_000);
+  db.window('revenue', { scale: 0 }).subscribe(
+    ({ sums }) => (board.cents = sums.reduce((a, b) => a + b)),
+    7_200_000,
+    3_600_000,
+  );
   const shows = async (figures: object) => await expect.poll(() => board).toMatchObject(figures);
   const switches = [
     await startSwitch({ id: 1, region: 'us', near: us.port, far: eu.port, leaseMs: 10_000, isQuiet: true }),

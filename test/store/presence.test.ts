@@ -86,7 +86,7 @@ describe('a presence', () => {
     const names = Array.from({ length: 2500 }, (_, i) => `m${(i * 7919) % 2500}`);
     for (const name of names) room.join(name);
     const inOrder = names.slice().sort();
-    expect(room.members().map(({ member }) => member)).toEqual(inOrder.slice(0, 1000));
+    expect(room.members().map(({ member }) => member)).toEqual(inOrder);
     for (const limit of [1, 10, 300, 700, Number.POSITIVE_INFINITY]) {
       const page = room.members({ after: 'm1', limit }).map(({ member }) => member);
       const from = inOrder.indexOf('m1') + 1;

@@ -52,11 +52,12 @@ it('follows spans, midnight and expiry without a write', () => {
   const { store, pass } = aStore();
   store.window('p/w', { bucket: 1000 }).add(4);
   store.counter('p/c').increment(1, { ttl: 20_000 });
-  const seen = [{ span: '10s' }, { today: 'Europe/Berlin' }].map((options) => follow(store.totals('p/', options)));
+  const seen = [{ span: '10s' }, { today: 'Europe/Berlin' }, {}].map((options) => follow(store.totals('p/', options)));
   for (let i = 0; i < 61; i++) pass(1000);
   expect(seen.map((all) => all.map(({ sum }) => sum))).toEqual([
-    [5, 1, 0],
-    [5, 4, 0],
+    [4, 0, 0],
+    [4, 4, 0],
+    [5, 4],
   ]);
   expect(() => store.totals('p/', { span: '30d' }).value()).toThrow('"p/w" keeps');
 });
@@ -239,8 +240,6 @@ it('gives the trend, the groups and the merged sketches of a prefix', () => {
   const lastWeek = store.totals('q/', { today: 'UTC', ago: '7d', step: '12h', by: 2 }).value();
   expect([lastWeek.series.sums, ...pairs(lastWeek)]).toEqual([
     [0, 1.2],
-    ['longest', 300],
-    ['callers', 4],
     ['offered', 1.2],
   ]);
   for (const name of ['longest', 'callers', 'waits']) store.delete(`q/support/${name}`);

@@ -45,13 +45,15 @@ describe('the width of buckets', () => {
     }
   });
 
-  it('refuses a shorter span, and leaves ranges alone', () => {
+  it('refuses a shorter span', () => {
     const { us, clock } = twoStores();
     us.window('calls/a', { bucket: '30m' }).add(7);
     expect(() => us.window('calls/a').recent(15 * MINUTE, MINUTE)).toThrow('buckets of 30m');
-    expect(() => us.totals('calls/', { span: '15m' }).value()).toThrow('the last 15m');
+    expect(() => us.totals('calls/', { span: '15m' }).value()).toThrow('the sum of 15m');
     expect(us.totals('calls/', { span: '30m' }).value().sum).toBe(7);
-    expect(us.window('calls/a').series(clock.now - 20 * MINUTE, clock.now - 18 * MINUTE, MINUTE)).toEqual([7, 0]);
+    expect(() => us.window('calls/a').series(clock.now - 20 * MINUTE, clock.now - 18 * MINUTE, MINUTE)).toThrow(
+      'buckets of 30m',
+    );
   });
 
   it.each(['us', 'eu'] as const)('counts until its buckets have passed, if %s changes to another', (writer) => {

@@ -8,6 +8,7 @@
  */
 import { MerganserError } from '../../base/error.js';
 import { rewordRemedy } from '../../base/index-remedy.js';
+import { DEFAULT_BUCKET_MS } from '../../base/limits.js';
 import type { BuiltIn } from '../../crdt/crdt.js';
 import { methodsOf } from '../../protocol/methods.js';
 import { stringify } from '../../base/json/json-text.js';
@@ -56,13 +57,15 @@ export interface DataFlags {
 const TIMEOUT_MS = 40_000;
 /** The number of keys that one request lists. */
 const PAGE_KEYS = 1000;
+/** The steps in the chart of a window, if it keeps so many. */
+const CHART_STEPS = 60;
 /** The word that stands for the content of standard input. */
 const STANDARD_INPUT = '-';
 
 /** Prints a key or one of its elements. Errors: NOT_FOUND. */
 export async function get(key: string, element: string | undefined, flags: DataFlags): Promise<void> {
   const type = await existingType(key, flags);
-  await show(getRequest({ type, key, element }), await withStoredScale(type, key, flags));
+  await show(getRequest({ type, key, element }), await withStoredSettings(type, key, flags, /* isChart */ true));
 }
 
 /** Errors: NOT_FOUND. */
@@ -86,7 +89,7 @@ export async function increment(key: string, words: readonly string[], flags: Da
   const isElement = words.length > 1 || (words.length === 1 && Number.isNaN(Number(words[0])));
   const type = (await typeOf(key, flags)) ?? (isElement ? 'map' : 'counter');
   const operands = type === 'counter' && words.length === 0 ? ['1'] : words;
-  await write(callRequest(type, key, 'increment', operands), await withStoredScale(type, key, flags));
+  await write(callRequest(type, key, 'increment', operands), await withStoredSettings(type, key, flags));
 }
 
 /** Deletes a key or one of its elements. Errors: NOT_FOUND. */
@@ -128,7 +131,7 @@ export async function watch(key: string, element: string | undefined, flags: Dat
     flags,
     '; to wait for it, name its type, as in --type counter, or end a prefix with *',
   );
-  await follow(getRequest({ type, key, element }), await withStoredScale(type, key, flags));
+  await follow(getRequest({ type, key, element }), await withStoredSettings(type, key, flags, /* isChart */ true));
 }
 
 /**
@@ -204,7 +207,7 @@ export async function call({ type, key, method, operands }: CallWords, given: Da
   if (method === undefined)
     throw new MerganserError('BAD_ARGUMENT', `name a method; merganser call ${type} lists them`);
   const dataRequest = callRequest(builtIn, key, method, operands);
-  const flags = await withStoredScale(builtIn, key, given);
+  const flags = await withStoredSettings(builtIn, key, given);
   if (dataRequest.method === 'GET') return flags.watch === true ? follow(dataRequest, flags) : show(dataRequest, flags);
   if (flags.watch === true)
     throw new MerganserError('BAD_ARGUMENT', `--watch repeats a method that reads, but ${method} writes`);
@@ -245,17 +248,25 @@ async function settingsOf(key: string, flags: DataFlags): Promise<KeySettings | 
   }
 }
 
-/** Adds the scale of a counter or window to `--with`, unless that names one. */
-async function withStoredScale(type: BuiltIn, key: string, flags: DataFlags): Promise<DataFlags> {
-  const { with: given = [] } = flags;
-  if ((type !== 'counter' && type !== 'window') || given.some((one) => one.startsWith('scale='))) return flags;
+/**
+ * Adds the scale of a counter or window to `--with`, unless that names one.
+ * @param isChart whether a window is read as a chart, which then gets steps that fit it
+ */
+async function withStoredSettings(type: BuiltIn, key: string, flags: DataFlags, isChart = false): Promise<DataFlags> {
+  if (type !== 'counter' && type !== 'window') return flags;
   const settings = await settingsOf(key, flags).catch((error: unknown) => {
     // A token that may only write cannot ask. The node then refuses the request if the key has a scale.
     if (!(error instanceof MerganserError) || error.code !== 'NOT_ALLOWED') throw error;
     return undefined;
   });
-  const { scale = 0 } = settings ?? {};
-  return scale === 0 ? flags : { ...flags, with: [...given, `scale=${scale}`] };
+  const { scale = 0, bucket = DEFAULT_BUCKET_MS, keep } = settings ?? {};
+  const given = flags.with ?? [];
+  const added = scale === 0 || given.some((one) => one.startsWith('scale=')) ? [] : [`scale=${scale}`];
+  if (isChart && keep !== undefined && given.every((one) => /^(?:scale|bucket|keep)=/.test(one))) {
+    const step = keep < DEFAULT_BUCKET_MS ? bucket : Math.ceil(DEFAULT_BUCKET_MS / bucket) * bucket;
+    added.push(`recent=${step * Math.max(1, Math.min(CHART_STEPS, Math.floor(keep / step)))}`, `step=${step}`);
+  }
+  return { ...flags, with: [...given, ...added] };
 }
 
 /** Prints the answer to a read. */

@@ -30,10 +30,11 @@ export function Folder({ prefix, choice }: Props): ReactNode {
     db.totals(prefix, { by: ['type'] }).subscribe(to, options),
   );
   const names = types?.rows.map(({ key }) => key[0]) ?? [];
+  const hasPeriod = names.length === 1 && names[0] === 'window';
   const { span, step, name: rangeName } = choice.range;
   const { value: totals, error = typesError } = useSubscription<Totals<string>>(
-    (db, to, options) => db.totals(prefix, { top: ROWS, span, step }).subscribe(to, options),
-    rangeName,
+    (db, to, options) => db.totals(prefix, { top: ROWS, ...(hasPeriod && { span, step }) }).subscribe(to, options),
+    hasPeriod ? rangeName : '',
   );
   // The gauges and presences of an idle folder do not exist.
   const merge = names.length === 0 ? SUM : names.length === 1 ? MERGES.get(names[0]) : undefined;
@@ -48,7 +49,7 @@ export function Folder({ prefix, choice }: Props): ReactNode {
         {merge && merge !== SUM && (
           <Merged key={merge[1]} prefix={prefix} figure={merge[0]} text={`${merge[1]} ${keys}`} />
         )}
-        {names.includes('window') && <RangeMenu name={prefix} choice={choice} />}
+        {hasPeriod && <RangeMenu name={prefix} choice={choice} />}
       </div>
       <Problem error={error} />
       {merge === SUM && <Skipped {...totals} />}

@@ -28,7 +28,6 @@ import { SYSTEM_CLOCK, type TestTiming } from '../runtime/wall-clock.js';
 import { qualifiedCluster } from '../../base/cluster-name.js';
 import type { Objects } from '../../objects/objects.js';
 import { Engine } from '../../store/engine.js';
-import { logUsageWarnings } from './usage-warnings.js';
 import { isDownFor } from '../../sync/membership/member.js';
 import type { PeerStatus, PeerSupply } from '../../sync/peer-status.js';
 import { Replicator } from '../../sync/replicator.js';
@@ -171,7 +170,6 @@ export class NodeParts {
     // The data, in memory and on disk.
     const engine = makeEngine(options, resources);
     this.engine = engine;
-    logUsageWarnings(engine, log);
     this.memory = this.#makeMemoryControl(folder);
     if (engine.replica.spools !== undefined) resources.timing?.tuneSpools?.(engine.replica.spools);
     const role = host === undefined ? new NodeRole(this, options, credentials, storage) : new CopyRole(this, host);

@@ -8,6 +8,7 @@
 import { finish } from '../../base/steps.js';
 import { MerganserError } from '../../base/error.js';
 import { NO_OPTIONS } from '../../base/known-options.js';
+import { refuseFinalStar } from '../../base/prefix.js';
 import type { Engine } from '../../store/engine.js';
 import { Bounded } from '../../store/data-types/handles/bounded.js';
 import type { Register } from '../../store/data-types/handles/register.js';
@@ -114,6 +115,7 @@ export function performRead(store: Engine, target: Target, operation: Operation)
     const { prefix, cursor } = readChangesOperand(operation);
     return store.feeds.page(prefix, cursor);
   }
+  if (operation.code === Op.store.keys) refuseFinalStar(operation.value as string);
   const { moment } = store.replica;
   return moment.run(() => {
     const result = perform(isStoreMethod(operation) ? store : target.handle(store), operation);

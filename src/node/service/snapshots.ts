@@ -6,6 +6,7 @@
  * the id cannot match a snapshot at the new node.
  */
 import { MerganserError } from '../../base/error.js';
+import { refuseFinalStar } from '../../base/prefix.js';
 import { MAX_CLIENT_SNAPSHOTS, MAX_SNAPSHOT_MS } from '../../base/limits.js';
 import { isSteps } from '../../base/steps.js';
 import { Op } from '../../protocol/methods.js';
@@ -84,6 +85,7 @@ export class ClientSnapshots {
       const message = `this node does not have the snapshot any more. It keeps ${limits}, until the client closes them or moves to another node`;
       throw new MerganserError('SNAPSHOT_CLOSED', message);
     }
+    if (operation.code === Op.store.keys) refuseFinalStar(operation.value as string);
     // The imported `perform` calls the method that the operation names, here on the snapshot as a whole.
     if (STORE_READS.includes(operation.code)) return perform(view, operation);
     if (COLLECTION_READS.includes(operation.code)) return yield* readSnapshotCollection(view, operation);

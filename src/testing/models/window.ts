@@ -157,10 +157,9 @@ const onStore: OnStore<WindowOp> = {
   },
   value(store, key, expected) {
     const window = store.window(key, windowOptions());
-    return (expected as [number, number][]).map(([start]) => [
-      start,
-      window.series(start, start + BUCKET_MS, BUCKET_MS)[0],
-    ]);
+    // A late addition can lie among dropped buckets, which only a sum from the beginning may reach.
+    const sumBefore = (time: number): number => window.sum(Number.MIN_SAFE_INTEGER, time);
+    return (expected as [number, number][]).map(([start]) => [start, sumBefore(start + BUCKET_MS) - sumBefore(start)]);
   },
   deletionOps: () => [{ op: { kind: 'clear' } }],
   exists: (buckets) => (buckets as unknown[]).length > 0,

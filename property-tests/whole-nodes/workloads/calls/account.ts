@@ -181,7 +181,7 @@ export class Account {
     const now = loop.wall - process.skewMs;
     const [pace, from, to] = [store.window(this.key('pace')), now - PACE_MS, this.#range[1]];
     // After an early drop, a sum that begins at `from` would be refused instead of showing the difference.
-    const [sum = 0] = to > from ? pace.series(from, to, to - from) : [];
+    const sum = to > from ? pace.sum(0, to) - pace.sum(0, from) : 0;
     const difference = describeDifference({ pace: sum }, { pace: this.revenueIn(ids, from, to) });
     if (difference !== undefined) throw new CheckFailed(`buckets: for ${this.name}, ${process.name} ${difference}`);
     if (pace.sum(0, from) < this.revenueIn(ids, 0, from)) this.#world.noteTrial('expired bucket');

@@ -23,7 +23,7 @@ export async function boardOfPrefix(db: Database, prefix: string): Promise<objec
     if (type !== 'folder')
       return { label, key: name, ...(type === 'window' && { span }), ...(IDLE_TYPES.includes(type) && { type }) };
     const types = (await db.totals(name, { by: ['type'] }).value()).rows.map(({ key }) => key[0]);
-    const total = { prefix: name, ...(types.includes('window') && { span }) };
+    const total = { prefix: name, ...(types.length === 1 && types[0] === 'window' && { span }) };
     const all = types.length === 1 ? MERGES.get(types[0])?.[0] : undefined;
     return all === undefined ? { label, total, show: 'rows' } : { label, total: { ...total, values: { all } } };
   };

@@ -1,6 +1,6 @@
 /** A tile that plots the series of windows, or a table by time. A line shows an earlier period on the same axes. */
 import type { ReactNode } from 'react';
-import { formatDuration, parseDuration } from '../../../base/units.js';
+import { formatDuration, parseDurationText } from '../../../base/units.js';
 import type { TotalsOptions } from '../../../store/features/totals/totals-request.js';
 import { count } from '../../format.js';
 import { useNodeTime } from '../cluster.js';
@@ -19,7 +19,7 @@ export function PlotTile({ tile }: { readonly tile: TotalTile }): ReactNode {
   // A list in `by` gives all groups.
   const total = unit === undefined ? tile.total : { ...tile.total, by: [by].flat(), top: undefined };
   const hasPeriod = (today ?? span) !== undefined;
-  const agoMs = typeof ago === 'string' ? (parseDuration(ago) ?? 0) : ago;
+  const agoMs = typeof ago === 'string' ? (parseDurationText(ago) ?? 0) : ago;
   const { value: result, error } = useTotal(total);
   const earlier = useTotal(compare !== undefined && hasPeriod ? { ...total, ago: agoMs + compare } : undefined);
   const now = useNodeTime(false);

@@ -8,6 +8,7 @@
 import type { HttpBindings } from '@hono/node-server';
 import { type Context, Hono, type MiddlewareHandler } from 'hono';
 import { MerganserError } from '../../../base/error.js';
+import { refuseFinalStar } from '../../../base/prefix.js';
 import type { AccessControl } from '../../access/access-control.js';
 import type { BackupSummary, RestoreOptions } from '../../storage/backup-summary.js';
 import type { ImportSummary } from '../../../store/api/export/key-import.js';
@@ -109,6 +110,7 @@ function beginExport(source: BackupSource, c: Context): AsyncIterable<Uint8Array
   const permissions = source.access.identifyRequest((c.env as HttpBindings).incoming);
   if (hasOption(c, 'follow') || hasOption(c, 'supplement')) permissions.checkAdmin();
   else permissions.checkAll('read', prefix);
+  refuseFinalStar(prefix);
   if (hasOption(c, 'supplement')) return source.exportSupplement();
   if (!hasOption(c, 'follow')) return source.exportKeys(prefix);
   if (prefix === '' && source.exportChanges !== undefined) return source.exportChanges();

@@ -40,7 +40,7 @@ import { type Address, refuseParameters, takeSwitch } from '../../http/address.j
 import { concernsElement, type Kind, KINDS, namesOf } from './operand-kinds.js';
 import type { PageOptions } from './pages.js';
 import { MethodRefused, type TypeResource, typeAt, type Verb, type Verbs, verbsAt } from './resources.js';
-import { parseRetention } from '../../../base/retention.js';
+import { parseDuration } from '../../../base/units.js';
 
 /** Another format than JSON, for a read that returns steps. */
 export interface TextForm {
@@ -78,8 +78,8 @@ export const READ_PARAMETERS: readonly string[] = ['watch', 'settled'];
 
 /** The values of omitted operands, by the type and the method. */
 const DEFAULT_OPERANDS: Readonly<Record<string, readonly unknown[]>> = {
-  // From the first member on, 1,000 members.
-  'presence members': [undefined, 1000],
+  // All members.
+  'presence members': [undefined, Number.MAX_SAFE_INTEGER],
   // The last hour, in steps of a minute.
   'window recent': [3_600_000, 60_000],
 };
@@ -239,7 +239,7 @@ function settingsIn(
   if (parameters.size === 0) return NO_OPTIONS;
   const valueOf = (name: string, text: string): unknown => {
     if (name === SWITCHES[type]) return takeSwitch(new Map([[name, text]]), name);
-    return (type === 'window' && name !== 'scale' ? parseRetention(text) : undefined) ?? parameterOf(text, 'number');
+    return (type === 'window' && name !== 'scale' ? parseDuration(text) : undefined) ?? parameterOf(text, 'number');
   };
   const settings = Object.fromEntries([...parameters].map(([name, text]) => [name, valueOf(name, text)]));
   // A type that the application has registered checks its settings itself.
@@ -260,7 +260,7 @@ export function expiryIn(parameters: Address['parameters']): ExpiryOptions | und
     const text = parameters.get(name);
     parameters.delete(name);
     if (text === undefined) return undefined;
-    return (name === 'ttl' ? parseRetention(text) : undefined) ?? (parameterOf(text, 'number') as number);
+    return (name === 'ttl' ? parseDuration(text) : undefined) ?? (parameterOf(text, 'number') as number);
   });
   if (ttl === undefined && expireAt === undefined) return undefined;
   const options: { ttl?: number; expireAt?: number } = {};

@@ -47,7 +47,9 @@ function translateKeysRead({ key, element, parameters }: Address): Command {
   const { prefix, after, limit } = query;
   if (key === undefined) {
     const pageSize = limit === undefined ? PAGE_KEYS : parameterOf(limit, 'number');
-    return { ...storeCommand(NO_KEY, Op.store.keys, [prefix, after, pageSize]), hasNoKey: true };
+    const command = { ...storeCommand(NO_KEY, Op.store.keys, [prefix, after, pageSize]), hasNoKey: true };
+    if (limit !== undefined || after !== undefined) return command;
+    return { ...command, read: (store) => checkAllKeys(store.keys(prefix, { limit: PAGE_KEYS + 1 })) };
   }
   const describe = (store: Engine): unknown => {
     const settings = store.settings(key);
@@ -57,6 +59,13 @@ function translateKeysRead({ key, element, parameters }: Address): Command {
   };
   // `describe` computes the result. The operation `ttl` serves only for the permission check and the metrics.
   return { ...storeCommand(key, Op.store.ttl, [key]), read: describe };
+}
+
+/** For a request that has asked for no page, and so must get all keys. Errors: BAD_ARGUMENT. */
+export function checkAllKeys(keys: readonly string[]): readonly string[] {
+  if (keys.length <= PAGE_KEYS) return keys;
+  const remedy = `add limit=${PAGE_KEYS}, and pass the last key of each page as after`;
+  throw new MerganserError('BAD_ARGUMENT', `there are more than ${PAGE_KEYS} such keys; ${remedy}`);
 }
 
 /** Translates a GET of `/v1/changes`. Errors: BAD_ARGUMENT. */

@@ -3,6 +3,7 @@ import { wrongArgument } from '../../../base/argument.js';
 import { checkWellFormed } from '../../../base/element.js';
 import { MerganserError } from '../../../base/error.js';
 import { checkKnown } from '../../../base/known-options.js';
+import { refusePattern } from '../../../base/prefix.js';
 import type { Steps } from '../../../base/steps.js';
 import { utf8 } from '../../../base/text.js';
 import { expiry } from '../../../crdt/scalars/expiry.js';
@@ -17,12 +18,12 @@ import { IN_UNITS, KeyScale, storedScale } from '../../data-types/handles/key-sc
 import { type Input, NO_INPUT, type StepSums } from './figures/aggregate.js';
 import { type Amount, amountOf, scaledAmount } from './figures/amounts.js';
 import { isLiveKey, keyListing } from './key-listing.js';
-import { noteText } from './notes.js';
+import { NO_PERIODS, noteText } from './notes.js';
 import { Period } from './period.js';
 import { checkShape, type Column, type Shape } from './shape.js';
 import { emptyTerm, type Listing, type Reach, type Term, type TermSource, untilReadable } from './terms.js';
 import { type GroupKey, PREFIX_OPTIONS, type TotalsOptions } from './totals-request.js';
-import { checkWindow, sumsByStep } from './window-terms.js';
+import { checkWindow, keptFrom, sumsByStep } from './window-terms.js';
 import { readTime } from './fields/text-times.js';
 
 type Read = 'value' | 'size' | 'count' | 'lazyGet';
@@ -38,6 +39,8 @@ const READS: ReadonlyMap<string, Read> = new Map([
   ['presence', 'count'],
   ['unique', 'count'],
 ]);
+/** These types have gathered their values over time. The others show a present state. */
+const GATHERING: ReadonlySet<string> = new Set(['counter', 'peak', 'unique', 'quantiles']);
 const MAX_PREFIX_LENGTH = 1024;
 
 /** A key that is being read. */
@@ -64,6 +67,7 @@ export class KeyTerms implements TermSource {
     checkKnown<object>(options, PREFIX_OPTIONS);
     if (checkWellFormed('a prefix', prefix).length > MAX_PREFIX_LENGTH)
       throw wrongArgument(`the prefix of a total has at most ${MAX_PREFIX_LENGTH} characters`, prefix);
+    refusePattern(prefix);
     this.prefix = prefix;
     this.shape = checkShape(options);
     this.period = Period.of(options, access.replica.clock.wall);
@@ -95,6 +99,8 @@ export class KeyTerms implements TermSource {
     if (figures === undefined) {
       const amount = this.#amountOf(visit);
       if (amount === undefined) return type === 'register' ? { ...term, notes: this.#noNumber } : undefined;
+      if (this.period !== undefined && type !== 'window')
+        return { ...term, notes: noteText(`${this.prefix}*`, 'unread', NO_PERIODS) };
       term.inputs.push(amount);
     } else for (const column of columns) term.inputs.push(this.#inputOf(visit, column));
     if (this.period?.step !== undefined)
@@ -126,19 +132,25 @@ export class KeyTerms implements TermSource {
     } else input = this.#amountOf(visit) ?? (takesTimes === true ? timeOf(visit) : undefined);
     if (input === undefined)
       term.notes += noteText(operand as string, 'unread', kind === 'distinct' ? 'not of the type unique' : 'no number');
-    return input ?? NO_INPUT;
+    if (input === undefined || this.period === undefined || type === 'window') return input ?? NO_INPUT;
+    // A table may name present figures beside those of a period that lasts until now.
+    const isShown = operand !== '*' && this.period.ago === 0;
+    if (!isShown) term.notes += noteText(operand as string, 'unread', NO_PERIODS);
+    else if (GATHERING.has(type)) term.notes += noteText(operand as string, 'lifelong');
+    return isShown ? input : NO_INPUT;
   }
 
   #amountOf(visit: Visit): Amount | undefined {
     const { access, cell, key, type, reach } = visit;
-    const { cells, slots, sessionSums } = access.replica;
+    const { cells, clock, slots, sessionSums } = access.replica;
     if (type === 'counter') {
       const units =
         sessionSums.size === 0 ? counters.value(slots, cells.head(cell)) : new Counter(access, key, IN_UNITS).value();
       return scaledAmount(units, scaleOf(visit));
     }
     if (type === 'window') {
-      const units = windows.total(slots, this.#headOfWindow(visit), reach?.from ?? -Infinity, reach?.to ?? Infinity);
+      const head = this.#headOfWindow(visit);
+      const units = windows.total(slots, head, reach?.from ?? keptFrom(slots, head, clock.wall), reach?.to ?? Infinity);
       return scaledAmount(units, scaleOf(visit));
     }
     const read = READS.get(type);
@@ -155,10 +167,8 @@ export class KeyTerms implements TermSource {
 
   #headOfWindow({ access, cell, key, reach, term }: Visit): number {
     const { cells, slots } = access.replica;
-    if (this.period !== undefined && reach !== undefined) {
-      checkWindow(slots, cells.head(cell), key, this.period, reach);
-      term.dependsOn = 'clock';
-    }
+    if (this.period !== undefined && reach !== undefined) checkWindow(slots, cells.head(cell), key, this.period, reach);
+    term.dependsOn = 'clock';
     return cells.head(cell);
   }
 }

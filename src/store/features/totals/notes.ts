@@ -7,10 +7,16 @@ import { MerganserError } from '../../../base/error.js';
 import { DURATION, TEXT_FORMS } from './fields/reading.js';
 import type { TextForms, TotalsExtras } from './totals-request.js';
 
-/** `untimed` is `missing` for the field of the period. `shows` and `assumes` have an option and its choice. */
-export type NoteKind = 'unread' | 'missing' | 'untimed' | 'unit' | 'shows' | 'assumes';
+/**
+ * `untimed` is `missing` for the field of the period. `lifelong` marks a key whose value counts although it knows no
+ * periods. `shows` and `assumes` have an option and its choice.
+ */
+export type NoteKind = 'unread' | 'missing' | 'untimed' | 'lifelong' | 'unit' | 'shows' | 'assumes';
 type Note = readonly [field: string, kind: NoteKind, detail: string, choice: string];
 export type NoteCounts = readonly (readonly [notes: string, terms: number])[];
+
+/** The detail of an `unread` key that a period leaves out. */
+export const NO_PERIODS = 'in no period: only windows know periods; leave out the period, or count in windows';
 
 /** What no single term shows (field-survey.ts), as names of fields. */
 export interface Findings {
@@ -84,7 +90,7 @@ export class Notes {
     return Array.from(this.#entries.values(), ({ text, terms }) => [text, terms]);
   }
 
-  /** Errors: BAD_ARGUMENT if the values of a field contradict each other. @param count the terms that count */
+  /** Errors: BAD_ARGUMENT if the values of a field contradict each other, or a period leaves out all keys. @param count the terms that count */
   summary(count: number): TotalsExtras {
     const { absent, unmet = [], zoneless = [] } = this.findings ?? {};
     if (this.#entries.size + unmet.length + zoneless.length === 0) return {};
@@ -94,6 +100,7 @@ export class Notes {
     const sorted = [...all].sort(([a], [b]) => (a < b ? -1 : 1));
     checkAgreement(sorted.map(([, { note }]) => note));
     const reasons = new Map<string, string>();
+    const lifelong: string[] = [];
     for (const [id, { note, terms }] of sorted) {
       const [field, kind, detail] = note;
       if (kind === 'unread')
@@ -101,6 +108,7 @@ export class Notes {
           id,
           `${describeValue(field)} has ${terms} ${terms === 1 ? 'value that is' : 'values that are'} ${detail}`,
         );
+      else if (kind === 'lifelong') lifelong.push(wholeLifeOf(field));
       else if (kind === 'untimed')
         reasons.set(
           id,
@@ -108,17 +116,22 @@ export class Notes {
         );
       else if (kind === 'missing' && terms === count && absent?.includes(field) !== false)
         reasons.set(id, noValueFor(field));
+      if (detail === NO_PERIODS && count === 0) throw new MerganserError('BAD_ARGUMENT', reasons.get(id) as string);
     }
     let skipped = 0;
     for (const { notes, terms } of this.#entries.values())
       if (notes.some((note) => reasons.has(note.join()))) skipped += terms;
-    const texts = new Set([...reasons.values(), ...unmet.map(noValueFor), ...zoneless.map(noZoneFor)]);
+    const texts = new Set([...reasons.values(), ...lifelong, ...unmet.map(noValueFor), ...zoneless.map(noZoneFor)]);
     return { ...(skipped > 0 && { skipped }), ...(texts.size > 0 && { reasons: [...texts] }) };
   }
 }
 
 function noValueFor(field: string): string {
   return `no document has a value for ${describeValue(field)}; check the name of the field`;
+}
+
+function wholeLifeOf(field: string): string {
+  return `${describeValue(field)} covers the whole life of its keys, because only windows know periods`;
 }
 
 function noZoneFor(field: string): string {

@@ -18,7 +18,7 @@ interface PeriodOptions {
 /** A segment of the key, from 1 for the first after the prefix; or the key's type. */
 type KeyPart = number | 'type';
 
-/** The period applies to windows. Without one, all their buckets count. */
+/** Only windows know periods. Without one, the buckets within the `keep` of each window count. */
 export interface PrefixTotalsOptions extends PeriodOptions {
   /** The number of the largest keys or groups in the result; 10 by default. */
   readonly top?: number | undefined;

@@ -16,6 +16,7 @@ import { KeptTerms } from './kept-terms.js';
 import { type Listing, type Reach, type Term, type TermSource, untilReadable } from './terms.js';
 import { noRoomFor } from './totals-memory.js';
 import type { TotalsHost } from './totals-scan.js';
+import { ageingTime } from './window-terms.js';
 
 /** Approximate memory of an entry in a set or map. */
 const ENTRY_BYTES = 40;
@@ -49,6 +50,7 @@ export class TotalsView {
   #state: State;
   #usedBytes = 0;
   #visibilityVersion = 0;
+  #agedAt: number;
   #retryMs = RETRY_MS;
   #refusal: { readonly error: unknown; readonly bytes: number; at: number } | undefined;
 
@@ -59,6 +61,7 @@ export class TotalsView {
     this.#checked = checked;
     this.#source = source;
     this.#onChange = onChange;
+    this.#agedAt = ageingTime(host.access.replica.clock.wall);
     this.#state = this.#newState();
     this.#route = host.router.add(source.prefix, (cell) => this.#noteChange(cell), source.filters);
   }
@@ -86,6 +89,9 @@ export class TotalsView {
       for (const cell of dependants.liveness) this.#noteChange(cell);
     this.#visibilityVersion = actors.visibilityVersion;
     const span = this.#source.period?.at(now);
+    if (span === undefined && this.#agedAt !== ageingTime(now))
+      for (const cell of dependants.clock) this.#noteChange(cell);
+    this.#agedAt = ageingTime(now);
     if (span !== undefined && reach !== undefined && span.to !== reach.to) this.#move(reach, span);
   }
 

@@ -22,7 +22,7 @@ import { LEASE_ARRIVAL_MS, mayStillArrive, mustCreateLater } from '../../../serv
 import { amountIn } from './live-arguments.js';
 import { LOGS_AND_WINDOWS } from './logs-and-windows.js';
 import { bytesOfName } from '../keys/names.js';
-import { syntaxError, textOfError } from '../resp/redis-error.js';
+import { RedisError, syntaxError, textOfError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { storedValueOf, textOf } from '../strings/stored-text.js';
 import { RIGHTS_MS, RightsRetry } from '../../../cluster/rights-retry.js';
@@ -34,8 +34,6 @@ const GAUGE_NOTE = 'the shares of all connections add up, wherever they are';
 const LEASE_POLL_MS = 5;
 const PRESENCE_NOTE = 'a member is present while any of its connections or leases is';
 const BOUNDED_NOTE = 'the bounds hold for all regions together; each spends its own part';
-/** The default COUNT of MG.PRESENCE.MEMBERS. */
-const PAGE_SIZE = 1000;
 
 /** A command that changes a key, and replies with the number that `run` returns. */
 function numericWrite(mergeNote: string, run: (context: Context, request: Request) => number): Command {
@@ -108,6 +106,11 @@ function addToGauge({ store, keyspace, client }: Context, request: Request, sign
   const key = request.key(1);
   const { amount } = amountIn(request, []);
   const gauge = store.gauge(key);
+  // A share may be negative, because a pool can increment on one connection and decrement on another.
+  if (sign * amount < 0 && gauge.value() + sign * amount < 0)
+    throw new RedisError(
+      'ERR the gauge would fall below zero; a share ends with its connection, so add it again after a reconnect',
+    );
   client.sharesAt(keyspace.service).change(
     'gauge',
     key,
@@ -217,7 +220,7 @@ function changeMember(
 /** KEY [AFTER member] [COUNT n]. Replies with the members, by name, and their data. */
 function members({ store, reply }: Context, request: Request): void {
   let after: string | undefined;
-  let count = PAGE_SIZE;
+  let count = Number.POSITIVE_INFINITY;
   for (let i = 2; i < request.count; i += 2) {
     if (i + 1 >= request.count) throw syntaxError();
     const word = request.word(i);

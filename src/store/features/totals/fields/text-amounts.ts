@@ -1,5 +1,5 @@
 /** Reads amounts as people and spreadsheets write them: `$1,250.00`, `1.250,00 €`, `(4.50)`, and durations in seconds. */
-import { parseDuration } from '../../../../base/units.js';
+import { parseDurationText } from '../../../../base/units.js';
 import { type Amount, amountOf, toFixedPoint } from '../figures/amounts.js';
 import type { TextForms } from '../totals-request.js';
 import { DURATION, MAX_TEXT_LENGTH, type Reading } from './reading.js';
@@ -86,7 +86,7 @@ function readDuration(text: string, { durations }: TextForms): Reading<Amount> |
     if ((durations === undefined ? /^[\d.]+ ?[MWm]$/ : /^[\d.]+ ?[MW]$/).test(text)) return undefined;
     // Seconds can have more decimals than a setting.
     const [decimals] = DECIMALS_OF_SECONDS.exec(text) ?? [];
-    const ms = parseDuration(text.replace(DECIMALS_OF_SECONDS, '').replace(ISO_DURATION, '$1$2'));
+    const ms = parseDurationText(text.replace(DECIMALS_OF_SECONDS, '').replace(ISO_DURATION, '$1$2'));
     if (ms === undefined) return undefined;
     const seconds = Number(`${ms}e-3`);
     return {

@@ -1,0 +1,18 @@
+/** A prefix is plain text. Redis users write a pattern, which would match no key and so give an empty answer. */
+import { describeValue } from './argument.js';
+import { MerganserError } from './error.js';
+
+/** Errors: BAD_ARGUMENT if the prefix has a `*`. */
+export function refusePattern(prefix: string): void {
+  if (!prefix.includes('*')) return;
+  const beginning = describeValue(prefix.slice(0, prefix.indexOf('*')));
+  throw new MerganserError(
+    'BAD_ARGUMENT',
+    `${describeValue(prefix)} has a *; name the beginning of keys, not a pattern: ${beginning} matches all keys that begin so`,
+  );
+}
+
+/** For lists of keys, which must also reach the keys that have a `*`. Errors: BAD_ARGUMENT. */
+export function refuseFinalStar(prefix: string): void {
+  if (prefix.endsWith('*')) refusePattern(prefix);
+}
