@@ -40,6 +40,10 @@ export class VerifyingCells extends Cells {
     };
   }
 
+  override unmergedHead(cell: number): number {
+    return super.head(cell);
+  }
+
   override head(cell: number): number {
     const replica = this.#replica;
     if (replica?.overlay?.isUnresolved(cell) === true)

@@ -9,7 +9,8 @@
  */
 import * as type from '../../crdt/containers/map.js';
 import type { MapHandle } from '../../store/data-types/handles/map.js';
-import type { Engine } from '../../store/engine.js';
+import { Engine } from '../../store/engine.js';
+import { DELETION_MARK, needsDeletionMark } from '../../store/writes/elements/deletion-mark.js';
 import { errorCode } from '../declared-setting.js';
 import { CheckFailed } from '../simulator/check-failed.js';
 import { containerCell, type OnStore, type RecordedOp, type Scene, type Subject } from '../subject.js';
@@ -95,6 +96,14 @@ function removalsOfClear(store: Engine, key: string): RecordedOp<unknown>[] {
   return liveCells(store, key).map((element) => ({ element, op: REMOVALS[parseCellName(element).fieldType] }));
 }
 
+/** Like `removalsOfClear`, with the mark of a deleted document. The previous release leaves none. */
+function operationsOfDeletion(store: Engine, key: string): RecordedOp<unknown>[] {
+  const [removals, root] = [removalsOfClear(store, key), containerCell(store, type.map.tag, key)];
+  if (!(store instanceof Engine) || !needsDeletionMark(store, key, root)) return removals;
+  const mark = { element: `register ${DELETION_MARK}`, op: REMOVALS['register'] };
+  return store.replica.rows.isFolded(root) ? [...removals, mark] : [mark, ...removals];
+}
+
 /** The operations that deleting one field will perform. The store removes the field's types in PRECEDENCE order. */
 function removalsOfField(store: Engine, key: string, field: string): RecordedOp<unknown>[] {
   const rankOf = ({ element }: RecordedOp<unknown>): number => PRECEDENCE.indexOf(parseCellName(element).fieldType);
@@ -122,7 +131,7 @@ function performRandom(scene: Scene, key: string): readonly RecordedOp<unknown>[
   const field = `f${random.below(elements)}`;
   const dice = random.below(100);
   if (dice < 5 && allows('clear')) {
-    const operations = removalsOfClear(store, key);
+    const operations = operationsOfDeletion(store, key);
     map.clear();
     return operations;
   }
@@ -155,7 +164,7 @@ function changeDocument({ store, random, unique }: Scene, map: MapHandle): Recor
       map.set(field, value);
       return [{ element: `register ${field}`, op: { kind: 'set', time: replica.clock.last, value } }];
     }
-    const operations = removalsOfClear(store, map.key);
+    const operations = operationsOfDeletion(store, map.key);
     map.clear();
     return operations;
   }
@@ -235,7 +244,7 @@ const onStore: OnStore<unknown> = {
     const hasSameFields = fields.every((field) => map.has(field)) && map.fields().length === fields.length;
     return hasSameFields && map.size() === fields.length ? value : INCONSISTENT_READS;
   },
-  deletionOps: removalsOfClear,
+  deletionOps: operationsOfDeletion,
   exists: (value) => Object.keys(value as object).length > 0,
   kinds: ['increment', 'assign', 'enable', 'disable', 'add', 'remove', 'remove field', 'clear'],
   performRandom,

@@ -132,7 +132,8 @@ export class UpdatesOfDeleted implements MergeObserver {
     const before = this.#merged.get(cell);
     this.#merged.delete(cell);
     if (before?.arrived === undefined || !replica.cells.hasFlag(cell, LIVE)) return;
-    const [now, { arrived }] = [this.#baseOf(cell), before];
+    const { arrived } = before;
+    const now = this.#baseOf(cell);
     if (now.fields >= before.fields || now.oldest <= before.oldest) return;
     const key = replica.cells.name(cell);
     const live = versionsAt(replica, [key], /* isDeep */ true).flatMap((place) =>
@@ -187,7 +188,7 @@ export class UpdatesOfDeleted implements MergeObserver {
     }
     for (const field of containers.candidates(cell)) {
       if (cells.tag(field) !== register.tag) continue;
-      for (let slot = cells.head(field); slot !== NO_SLOT; slot = slots.nextActive(slot))
+      for (let slot = cells.unmergedHead(field); slot !== NO_SLOT; slot = slots.nextActive(slot))
         if (hasValue(slots, slot))
           visit({ actor: slots.actor(slot), dot: slots.dot(slot) }, headerOf(slots, slot).time);
     }

@@ -609,6 +609,11 @@ export class Cells {
     return this.records.word(cell, HEAD);
   }
 
+  /** Like `head`, for a caller that wants the state without the changes of a large frame that wait to be merged. */
+  unmergedHead(cell: number): number {
+    return this.head(cell);
+  }
+
   setHead(cell: number, head: number): void {
     this.records.setWord(cell, HEAD, head);
   }

@@ -13,10 +13,14 @@ import type { Replica } from '../../replica/replica.js';
 import type { Access } from '../access.js';
 import { editRow } from './row-writes.js';
 
-const DELETION_MARK = '\u0000del';
+export const DELETION_MARK = '\u0000del';
 
 /** Whether another node could be updating the map as a document. A full store deletes without the mark. */
-export function needsDeletionMark({ frontier, replica }: Access, key: string, cell: number): boolean {
+export function needsDeletionMark(
+  { frontier, replica }: Pick<Access, 'frontier' | 'replica'>,
+  key: string,
+  cell: number,
+): boolean {
   const { cells } = replica;
   const isShown = (cells.flags(cell) & (LIVE | INTERNAL)) === LIVE;
   return isShown && cells.room > 0 && collectionIn(key) !== undefined && frontier.hasOthers;
