@@ -67,7 +67,7 @@ it('refuses further uploads once the permission has ended, and delivers the earl
   status = 403;
   await put('b');
   await expect.poll(() => node.status().problems.join()).toContain('rejects writes');
-  await expect(put('c')).rejects.toThrow();
+  await expect(put('c')).rejects.toThrow('BACKING_STORE_FAILED');
   status = undefined;
   await put('d');
   expect(await stored()).toEqual(['a', 'b', 'd']);

@@ -156,7 +156,7 @@ async function openS3(address: string, url: URL, options: Omit<S3Options, 'bucke
   const bucket = parseOrBadConfig(address, () => checkBucket(url.host));
   const { S3Backing } = await import('../../objects/backing/s3.js');
   const variable = ['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'].find((name) => process.env[name] !== undefined);
-  const server = options.endpoint ?? (variable === undefined ? 'AWS' : (process.env[variable] as string));
+  const server = options.endpoint ?? process.env[variable ?? ''] ?? 'AWS';
   const source = options.endpoint === undefined && variable !== undefined ? ` (from ${variable})` : '';
   const backing = new S3Backing({ bucket, ...options });
   return {

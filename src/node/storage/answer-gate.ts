@@ -58,8 +58,8 @@ export class AnswerGate {
     return this.answersFromMemory ? Number.POSITIVE_INFINITY : this.#journal.writtenDot();
   }
 
-  get hasWaiters(): boolean {
-    return this.#waiters.length > 0;
+  get waiting(): number {
+    return this.#waiters.length;
   }
 
   /** Calls `proceed` once `confirmed` has reached `dot`, which it must not have yet. `proceed` must not throw. */

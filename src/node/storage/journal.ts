@@ -55,6 +55,12 @@ import { isOutOfRoom, isOverQuota } from './volume.js';
 
 /** With the policy `1s`, the longest time from a write to its `fsync`. */
 const SYNC_MS = 1000;
+/**
+ * An append costs as much CPU time as several writes, because another thread makes it. So while this many writers are
+ * active, it waits for all of them, for at most GATHER_MS.
+ */
+const MIN_GATHERED = 4;
+const GATHER_MS = 1;
 /** The pause after a failure of the disk. */
 const RETRY_MS = 5000;
 /** If a run waits this long for the disk, `status` reports a problem. */
@@ -108,6 +114,9 @@ export class Journal implements DiskPort {
   /** The append of `#writeForAnswers` in progress. Never rejects. */
   #answersWrite: Promise<void> | undefined;
   #isAnswersWriteScheduled = false;
+  /** How many answers waited at the end of the last such append; 0 if they were few. */
+  #expectedAnswers = 0;
+  #cancelGathering: (() => void) | undefined;
   /** The encoding time of those appends since the last run; undefined if there were none. */
   #answersMs: number | undefined;
   #lastStepAt = 0;
@@ -216,6 +225,10 @@ export class Journal implements DiskPort {
   /** All writes of one turn of the event loop share an append, and so do those that arrive during an append. */
   #requestWrite(): void {
     if (this.#isAnswersWriteScheduled || this.#files.current?.isWriting === true) return;
+    if (this.answerGate.waiting < this.#expectedAnswers) {
+      this.#cancelGathering ??= this.#options.timers.after(GATHER_MS, this.#writeForAnswers, /* keepsAlive */ true);
+      return;
+    }
     this.#isAnswersWriteScheduled = true;
     setImmediate(this.#writeForAnswers);
   }
@@ -223,14 +236,18 @@ export class Journal implements DiskPort {
   /** Appends to the current file for the answers that wait. If that is impossible now, the runs release them. */
   readonly #writeForAnswers = (): void => {
     this.#isAnswersWriteScheduled = false;
+    this.#cancelGathering?.();
+    this.#cancelGathering = undefined;
     const { current, checkpoint, isRoomReserved } = this.#files;
-    if (!this.answerGate.hasWaiters || current?.isWriting === true) return;
+    if (this.answerGate.waiting === 0 || current?.isWriting === true) return;
     // A complete checkpoint is about to replace the current file, and would lack what is appended now.
     const isReplaced = checkpoint?.isComplete === true;
     if (current === undefined || current.hasFailed || isReplaced || isRoomReserved || this.#cannotEncode)
       return this.#stepAfter(PAUSE_MS);
     const endWrite = (tookMs: number): void => {
       this.#answersWrite = undefined;
+      const { waiting } = this.answerGate;
+      this.#expectedAnswers = waiting < MIN_GATHERED ? 0 : waiting;
       this.answerGate.release();
       this.#answersMs = (this.#answersMs ?? 0) + tookMs;
       // A run must follow, for the sync, the checkpoint and the failure that may be due.

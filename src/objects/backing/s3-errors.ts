@@ -43,9 +43,12 @@ export async function withOpenOutcomes<T>(write: () => Promise<T>): Promise<T> {
     return await write();
   } catch (error) {
     const { name, $metadata: { httpStatusCode: status, attempts = 1 } = {} } = error as Partial<S3ServiceException>;
-    if (status === 409) throw new Error('another request for the object ran at the same time; repeat the write');
+    if (status === 409)
+      throw new Error('another request for the object ran at the same time; repeat the write', { cause: error });
     if (attempts > 1 && (status === 412 || name === 'NoSuchKey' || name === 'NoSuchUpload'))
-      throw new Error('the answer to a first attempt was lost, so the write may be done; read the object to find out');
+      throw new Error('the answer to a first attempt was lost, so the write may be done; read the object to find out', {
+        cause: error,
+      });
     throw error;
   }
 }

@@ -13,7 +13,7 @@ const JSON_BODY = { 'content-type': 'application/json' };
 /** For each interface: opens a writer that increments a key, and reads that key. */
 const INTERFACES = {
   sdk: {
-    async open(url: string, key: string, opened: (() => unknown)[]) {
+    open: async (url: string, key: string, opened: (() => unknown)[]) => {
       const db = await connect(url);
       // Otherwise it would resend its last write to the next process, which would hide the loss of an earlier one.
       opened.push(() => db.close({ timeout: 1 }).catch(() => undefined));
@@ -33,7 +33,7 @@ const INTERFACES = {
     read: readCounter,
   },
   redis: {
-    async open(url: string, key: string) {
+    open: async (url: string, key: string) => {
       const client = await RawClient.open(url);
       return async () => expect(await client.call('INCR', key)).toBeTypeOf('number');
     },
@@ -42,7 +42,8 @@ const INTERFACES = {
 };
 
 async function readCounter(url: string, key: string): Promise<number> {
-  return Number(await (await fetch(`${url}/v1/counters/${key}`)).json());
+  const answer = await fetch(`${url}/v1/counters/${key}`);
+  return answer.ok ? Number(await answer.json()) : 0;
 }
 
 it.each([
@@ -72,6 +73,6 @@ it.each([
     await Promise.all([ended, ...opened.map((close) => close())]);
     await server.start();
     for (const { key, read, answered } of loads)
-      expect(await read(server.url, key), key).toBeGreaterThanOrEqual(answered);
+      expect([key, Math.max(0, answered - (await read(server.url, key)))]).toEqual([key, 0]);
   }
 });
