@@ -4,6 +4,7 @@
  * Faults need operations to meet. So most steps use a recent key again, and each program has favourites: a few kinds of
  * keys and of steps that it draws more often. No program excludes any.
  */
+import { hashText } from '../../src/base/hash.js';
 import { Random } from '../../src/testing/random.js';
 import { ANY_KIND, CHOICES, EVENTS, FOLDERS, KINDS, TRANSACTIONS } from './operations.js';
 
@@ -37,6 +38,8 @@ const STEPS = { min: 30, max: 100 };
 export const STEP_SECONDS = 2;
 const PAUSE_SECONDS = [6, 6, 20, 60, 700];
 const RECENT_KEYS = 3;
+/** In one of this many programs, different writes share an id of one letter. In the others, an id names one call. */
+const PROGRAMS_PER_REUSE = 10;
 
 /** How often each sort of step is drawn, unless it is a favourite. */
 const WEIGHTS = {
@@ -58,7 +61,7 @@ const WEIGHTS = {
 type Sort = keyof typeof WEIGHTS;
 
 export function programOf(seed: number): Program {
-  return new Author(Random.seeded(seed)).write();
+  return new Author(Random.seeded(seed), seed % PROGRAMS_PER_REUSE === 0).write();
 }
 
 export function linesOf({ steps }: Program): string[] {
@@ -80,9 +83,11 @@ class Author {
   #client = 'ann';
   /** Those of the step that is being drawn. */
   readonly #forms: string[] = [];
+  readonly #reusesIds: boolean;
 
-  constructor(random: Random) {
+  constructor(random: Random, reusesIds: boolean) {
     this.#random = random;
+    this.#reusesIds = reusesIds;
     this.#regions = REGIONS.slice(0, random.pick([2, 2, 3]));
     this.#sorts = (Object.keys(WEIGHTS) as Sort[]).flatMap((sort) =>
       Array<Sort>(WEIGHTS[sort] * random.pick([1, 1, 1, 2, 3])).fill(sort),
@@ -144,7 +149,9 @@ class Author {
     this.#add(this.#fill(this.#random.pick(EVENTS[event])).replace(/('\w+'), \1/, '$1'), true);
   }
 
-  #add(code: string, isAwaited: boolean, forms: readonly string[] = this.#forms.splice(0)): void {
+  #add(drawn: string, isAwaited: boolean, forms: readonly string[] = this.#forms.splice(0)): void {
+    const suffix = this.#reusesIds ? '' : hashText(drawn.replace(/^\w+(\('\w+')?/, '')).toString(36);
+    const code = drawn.replace(/(?<=id: '|MG\.ONCE )\w\b/, (letter) => letter + suffix);
     this.#steps.push({ id: this.#steps.length + 1, second: this.#second, code, isAwaited, forms });
     if (isAwaited) this.#second += STEP_SECONDS;
   }

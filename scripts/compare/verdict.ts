@@ -69,8 +69,11 @@ export async function judge(
     if (differences.length === 0) return { failure: undefined, rows: [...rows], accepted };
     const causes = new Set<number>();
     for (const { subject } of differences) {
+      // A shorter program must not differ merely because it has gained an intended refusal.
       const find = async (one: Program): Promise<Difference | undefined> =>
-        (await compare(one)).find((other) => other.subject === subject);
+        one !== part && intendedAnswers(one, await outcomesOf(one), table).size > 0
+          ? undefined
+          : (await compare(one)).find((other) => other.subject === subject);
       const step = part.steps.find(({ id }) => subject === `step ${id}`);
       const key = (step === undefined ? / of ([^:]+)/.exec(subject) : /'\w+(\.\w+)/.exec(step.code))?.[1] ?? '';
       const shrunk = await shrink(part, key, async (one) => (await find(one)) !== undefined);
@@ -128,7 +131,7 @@ function matches(row: IntendedDifference, { program, difference }: Failure): boo
     row.what === difference.what &&
     row.before.test(difference.before) &&
     row.now.test(difference.now) &&
-    row.needs.every((pattern) => lines.some((line) => pattern.test(line))) &&
+    row.needs.every((pattern) => lines.filter((line) => pattern.test(line)).length >= (row.steps ?? 1)) &&
     !lines.some((line) => row.without?.test(line))
   );
 }

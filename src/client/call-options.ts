@@ -49,8 +49,10 @@ export type WithId<Options> = Options & { readonly id: WriteId };
 /** `repeats` is set for the retry of a refused write that another node may have executed: its number. */
 export interface SendOptions extends KeyWriteOptions {
   readonly repeats?: number | undefined;
-  /** The keys of a transaction. */
-  readonly targets?: readonly { readonly key: string }[] | undefined;
+  /** The writes of a transaction. */
+  readonly parts?:
+    | readonly { readonly target: { readonly key: string }; readonly operation: { readonly code: number } }[]
+    | undefined;
   readonly timeoutMs?: number | undefined;
   readonly failFast?: boolean | undefined;
 }

@@ -194,7 +194,7 @@ export class TransactionWrites implements CallSink, OpenTransaction {
     const calls = this.#calls.on(targets.find(({ declaration }) => declaration !== undefined) ?? this.#calls.target);
     try {
       return await this.#sendInOrder(calls, targets, (repeats) =>
-        calls.send(Op.store.transaction, { ...this.options, repeats, targets }, writer.finish()),
+        calls.send(Op.store.transaction, { ...this.options, repeats, parts: this.#writes }, writer.finish()),
       );
     } catch (error) {
       if (error instanceof MerganserError && this.#separateAfter(error)) return this.#send();

@@ -1,6 +1,7 @@
 /** After a failover, the new node may lack the client's latest writes. */
 import { expect, it } from 'vitest';
 import { RecentKeys } from '../../src/client/recent-keys.js';
+import { Op } from '../../src/protocol/methods.js';
 import { twoRegions } from '../node/frontends/redis/regions.js';
 import { urlOf } from '../node/nodes.js';
 import { aClientAt, Wire } from './wire.js';
@@ -18,6 +19,7 @@ async function afterFailover() {
   await synchronised();
   link.cut();
   await Promise.all([calls.set('a', CALL), db.transaction((tx) => tx.collection('calls').set('b', CALL))]);
+  await Promise.all([calls.set('short', CALL), calls.delete('short'), db.expire('calls:unknown', '1h')]);
   const connected = new Promise((resolve) => db.on('connected', resolve));
   wire.refusing = true;
   wire.cut();
@@ -31,7 +33,7 @@ it('a change of a key that has not arrived throws, and only that', async () => {
   await expect(calls.update('a', { state: 'up' }, { id: 'answer' })).rejects.toMatchObject(MISSING);
   await expect(db.transaction(() => void calls.update('a', { state: 'up' }))).rejects.toMatchObject(MISSING);
   await expect(db.expire('calls:a', '1h')).rejects.toMatchObject(MISSING);
-  for (const id of ['ended', 'unknown']) expect(await calls.update(id, { state: 'up' })).toBe(false);
+  for (const id of ['ended', 'short', 'unknown']) expect(await calls.update(id, { state: 'up' })).toBe(false);
 
   link.heal();
   await synchronised();
@@ -59,7 +61,8 @@ it('once the writes have arrived, a missing document is missing', async () => {
 
 it('a client that has written more than it remembers names no keys', () => {
   const keys = new RecentKeys();
-  for (let write = 1; write <= 5000; write++) for (const key of [`k${write}`, 'shared']) keys.note(write, key);
+  for (let write = 1; write <= 5000; write++)
+    for (const key of [`k${write}`, 'shared']) keys.note(write, key, Op.map.set);
   expect(keys.between(4998, 5000)).toEqual(['k4999', 'shared', 'k5000']);
   expect(keys.between(904, 905)).toEqual(['k905', 'shared']);
   expect(keys.between(903, 905)).toBeUndefined();

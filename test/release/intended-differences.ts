@@ -13,6 +13,8 @@ export interface IntendedDifference {
   readonly what: 'value' | 'expiry' | 'refusal' | 'acceptance';
   /** Each matches a step of the story. */
   readonly needs: readonly RegExp[];
+  /** How many steps each of `needs` must match; 1 by default. */
+  readonly steps?: number;
   /** Matches no step. */
   readonly without?: RegExp;
   /** These match the two results below the story. */
@@ -28,6 +30,8 @@ const EDITS_REGISTER =
 const SETS_DOCUMENT = /collection\([^)]*\)\.set|PUT \/v1\/collections/;
 const UPDATES_DOCUMENT = /\)\.update\(|PATCH/;
 const INCREMENTS = /increment|INCRBY/;
+/** Only programs that give different writes the same id have ids of one letter. */
+const SHARES_AN_ID = /id: '\w'|MG\.ONCE \w;/;
 const REMOVES = /delete|DEL|clear|reset|take|disable|remove|trim|REM|POP|TRIM/;
 
 /** Where the programs of `npm run compare` end otherwise than on the previous release, on purpose. */
@@ -61,7 +65,10 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     issue: 'BP',
     corrects: 'the remains of an earlier key changed what is left of one that has expired in a network partition',
     what: 'value',
-    needs: [/ttl: '(5|15|45)s'|ttl=(5|15|45)000|EXPIRE \S+ (5|15|45)\b|'(5|15|45)s'\)|"expire":(5|15|45)000|START \+ (61|121)_/, /cut/],
+    needs: [
+      /ttl: '(5|15|45)s'|ttl=(5|15|45)000|EXPIRE \S+ (5|15|45)\b|'(5|15|45)s'\)|"expire":(5|15|45)000|START \+ (61|121)_/,
+      /cut/,
+    ],
     without: /\.register/,
     before: PRESENT,
     now: /./,
@@ -138,5 +145,30 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     needs: [/SET \S+ (\w )?0\b/, INCREMENTS],
     before: /^(register|map) /,
     now: /^(register|map) /,
+  },
+  {
+    issue: 'BS',
+    corrects: 'a write was skipped although its id had come with another amount',
+    what: 'refusal',
+    needs: [SHARES_AN_ID],
+    before: /^accepted$/,
+    now: /^ID_REUSED$/,
+  },
+  ...(['value', 'expiry', 'refusal'] as const).map((what) => ({
+    issue: 'BS',
+    corrects: `writes with one id were told apart by their keys, and not by their operations (${what})`,
+    what,
+    needs: [SHARES_AN_ID],
+    steps: 2,
+    before: /./,
+    now: /./,
+  })),
+  {
+    issue: 'BS',
+    corrects: 'a resent or redelivered write counted twice in a list, a stream or a sketch',
+    what: 'value',
+    needs: [/(list|stream|quantiles|top)\(|PUSH|XADD|lists\//, /loseAnswers|id: |MG\.ONCE/],
+    before: /^(list|stream|quantiles|top) /,
+    now: /^(list|stream|quantiles|top) |^absent$/,
   },
 ];
