@@ -53,6 +53,8 @@ it('in each pair of releases and interfaces, also while the regions are cut apar
         }
   };
   await deliverTwice('linked', (db, key) => expect.poll(() => db.counter(key).value()).toBe(5));
+  // A receipt of that release has no amount, but has the hash of its request.
+  expect(await present.send.http('linked-up-http-http', 6)).toBe(422);
   link.cut();
   await deliverTwice('cut', () => undefined);
   await old.send.http('refunded', -3);

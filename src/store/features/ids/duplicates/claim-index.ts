@@ -50,6 +50,11 @@ export class ClaimIndex {
     return this.#table.has(entryOfId(claim)) && this.pagesWith(claim).length > 0;
   }
 
+  /** Whether the first signature of an id is still there. */
+  hasId(id: string): boolean {
+    return this.#table.has(entryOfId(id));
+  }
+
   pagesWith(claim: string): number[] {
     if (claim.length === HASH_LENGTH) return this.#pagesAt(claim);
     const ofId = this.#pagesAt(entryOfId(claim)).filter((page) => this.#signaturesIn(page, claim).length > 0);

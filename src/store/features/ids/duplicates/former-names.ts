@@ -4,6 +4,7 @@
  *
  * That release names a write by its *identity*, the id with the keys. Over HTTP it adds the operations (claims.ts).
  */
+import { MerganserError } from '../../../../base/error.js';
 import { SIGNATURES } from '../../../../base/protocol-version.js';
 import type { Access } from '../../../writes/access.js';
 import { hashOfParts, hashOfWrite } from '../../../writes/id-hash.js';
@@ -38,14 +39,28 @@ export class FormerNames {
     return !this.#hasEnded;
   }
 
-  /** The known hash that makes the write a duplicate, if any. */
+  /** The known hash that makes the write a duplicate, if any. Errors: those of `checkRequest`. */
   find(name: IdName, content: WriteContent): string | undefined {
     const [known, identity] = [this.#records, identityOf(name, content)];
     if (!known.knows(identity)) return undefined;
     if (isClaimedOutside(known, identity, name.scope === undefined ? Group.requests : Group.scopes)) return identity;
     if (name.scope !== undefined) return undefined;
     const { exact, methods } = operationsOf(name, identity, content);
-    return [...exact, ...methods].find((hash) => known.knows(hash));
+    const shared = [...exact, ...methods].find((hash) => known.knows(hash));
+    if (shared !== undefined) this.checkRequest(name);
+    return shared;
+  }
+
+  /**
+   * Call it for a write that only a receipt of that release knows. It has no amounts, so an HTTP request must equal the
+   * first one, as in that release. Errors: ID_REUSED.
+   */
+  checkRequest({ request }: IdName): void {
+    if (request === undefined || this.#records.knows(request)) return;
+    throw new MerganserError(
+      'ID_REUSED',
+      'another request had this Idempotency-Key; nothing was done. Give each write its own key',
+    );
   }
 
   /** @param scoped the hash of the id with its scope, if it has one */

@@ -46,7 +46,10 @@ export class Naming {
     const records = this.#records;
     const { owner, id, scope, sha256 } = name;
     const scoped = scope === undefined ? undefined : hashOfScope(owner, id, scope, sha256);
-    if (scoped !== undefined && records.knows(scoped)) return scoped;
+    if (scoped !== undefined && records.knows(scoped)) {
+      if (name.request !== undefined && !records.hasSignatureOf(hashOfId(name))) this.#former.checkRequest(name);
+      return scoped;
+    }
     const signature = signatureOf(name, content);
     const unclaimed: string[] = [];
     let shared: string | undefined;
@@ -72,14 +75,19 @@ export class Naming {
   }
 }
 
-function signatureOf({ owner, id, scope, sha256 }: IdName, { operations }: WriteContent): Signature {
+function hashOfId({ owner, id, sha256 }: IdName): string {
+  return hashOfParts(['id', owner, id], sha256).slice(0, ID_LENGTH);
+}
+
+function signatureOf(name: IdName, { operations }: WriteContent): Signature {
+  const { owner, id, scope, sha256 } = name;
   // An empty write counts once too.
   const amounts = operations.length === 0 ? [['', 0] as const] : amountsByOperation(operations);
   const entries: string[] = [];
   for (const [operation, amount] of amounts)
     entries.push(entryOf(hashOfParts(['entry', owner, id, operation], sha256), amount));
   return {
-    id: hashOfParts(['id', owner, id], sha256).slice(0, ID_LENGTH),
+    id: hashOfId(name),
     isScoped: scope !== undefined,
     entries: entries.length > MAX_ENTRIES ? entries.sort(compareUtf16).slice(0, MAX_ENTRIES) : entries,
   };
