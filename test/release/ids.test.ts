@@ -37,11 +37,12 @@ it('in each pair of releases and interfaces, also while the regions are cut apar
   const node = await aNode({ region: 'eu', cluster: 'ids', advertise: [], join });
   const [old, present] = [await consumersAt(previous.url), await consumersAt(urlOf(node))];
   const keys: string[] = [];
+  const retries: unknown[] = [];
   const deliverTwice = async (name, between) => {
     for (const [order, from, to] of [
       ['up', old, present],
       ['down', present, old],
-    ])
+    ] as const)
       for (const first of Object.keys(old.send))
         for (const second of Object.keys(old.send)) {
           const key = `${name}-${order}-${first}-${second}`;
@@ -49,14 +50,17 @@ it('in each pair of releases and interfaces, also while the regions are cut apar
           await from.send[first](key, 5);
           await between(to.db, key);
           const status = await to.send[second](key, 5);
-          if (first === 'http' && second === 'http') expect(status).toBe(204);
+          if (first === 'http' && second === 'http') retries.push(status);
         }
   };
-  await deliverTwice('linked', (db, key) => expect.poll(() => db.counter(key).value()).toBe(5));
+  await deliverTwice('linked', async (db, key) => {
+    await expect.poll(() => db.counter(key).value()).toBe(5);
+  });
   // A receipt of that release has no amount, but has the hash of its request.
   expect(await present.send.http('linked-up-http-http', 6)).toBe(422);
   link.cut();
   await deliverTwice('cut', () => undefined);
+  expect(retries).toEqual([204, 204, 204, 204]);
   await old.send.http('refunded', -3);
   await present.send.http('refunded', 8);
   keys.push('refunded');

@@ -251,7 +251,9 @@ export function largestOf(tables: readonly Table[], n: number): Estimate[] {
 
 /** Subtracts the least that was undone of each item. What else may have been undone adds to its error. */
 function* without(estimates: Iterable<Estimate>, undone: readonly Table[]): Iterable<Estimate> {
-  for (let { item, count, error } of estimates) {
+  for (const estimate of estimates) {
+    const { item } = estimate;
+    let { count, error } = estimate;
     for (const table of undone) {
       const taken = table.get(item) ?? { count: table.floorCount, error: table.floorCount };
       count -= taken.count - taken.error;

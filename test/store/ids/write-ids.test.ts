@@ -56,7 +56,8 @@ describe('a known id', () => {
     const { lab, a } = pair();
     once(a, 'first', count);
     lab.run(3000);
-    for (let id = 0; id < 1000; id++) once(a, id, (tx) => [...'abcde'].forEach((key) => tx.counter(key).increment()));
+    for (let id = 0; id < 1000; id++)
+      once(a, id, (tx) => 'abcde'.split('').forEach((key) => tx.counter(key).increment()));
     lab.run(12_000, 100);
     expect(a.store.ids.bytes / 1000).toBeLessThan(60 + 4 * 12);
   });
