@@ -204,7 +204,7 @@ const QUERY: Kind = {
 
 /** With a span of a minute, any step of at least 1 ms gives at most 100,000 steps. */
 function isStep(n: number): boolean {
-  return n >= 1 && Number.isFinite(n);
+  return n >= 60_000 && Number.isFinite(n);
 }
 
 function update(): Uint8Array {
@@ -379,14 +379,18 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     methods: {
       add: [optional(SAFE), optional(AT), EXPIRY],
       addUnits: [SAFE, optional(AT)],
-      sum: [FINITE, FINITE],
-      // `from` is 0, `to` a minute and `step` a second. Refused: an end long before the start, and more than 100,000 steps.
-      series: [
-        number(0, (n) => n > -1000 && n < 60_000),
-        number(60_000, (n) => n > -1000 && n < 1e8),
-        number(1000, isStep),
+      // A period or a step that is shorter than the bucket of a minute is refused.
+      sum: [
+        number(1, (n) => Number.isFinite(n) && (n <= 0 || n >= 1)),
+        number(1, (n) => Number.isFinite(n) && (n <= 1 || n > 60_000)),
       ],
-      recent: [number(60_000, (n) => (n > -1000 && n <= 0) || (n > 59_000 && n < 1e8)), number(1000, isStep)],
+      // `from` is 0, `to` and `step` a minute. Also refused: an end long before the start, and more than 100,000 steps.
+      series: [
+        number(0, (n) => (n > -6e9 && n <= 0) || (n >= 60_000 && n < 120_000)),
+        number(60_000, (n) => (n > -60_000 && n <= 0) || (n >= 60_000 && n < 1e8)),
+        number(60_000, isStep),
+      ],
+      recent: [number(60_000, (n) => n > -60_000 && n <= 6e9), number(60_000, isStep)],
       today: [ZONE],
       days: [ZONE, whole(1, 1, 1)],
       clear: [],

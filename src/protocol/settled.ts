@@ -16,7 +16,7 @@ export interface SettledOperand {
 /** Errors: BAD_ARGUMENT, BAD_KEY, KEY_TOO_LONG. */
 export function readSettledOperand(operation: Operation): SettledOperand {
   const fields = readFields(operation);
-  const timeoutMs = checkDuration('timeoutMs', decoded(fields['timeoutMs']) as number);
+  const timeoutMs = checkDuration('timeoutMs', decoded(fields['timeoutMs']));
   if (fields['key'] === undefined) return { timeoutMs };
   return { timeoutMs, key: checkKey(decoded(fields['key']) as string), options: decoded(fields['options']) as object };
 }

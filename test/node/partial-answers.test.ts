@@ -27,7 +27,7 @@ it('no read of a window reaches back to dropped buckets, even after its keep is 
     () => db.totals('rev', { span: '7d' }).value(),
     () => new Promise((resolve, onError) => revenue.subscribe(resolve, '7d', '1d', { onError })),
   ])
-    await expect(read(), String(read)).rejects.toMatchObject(refusal('were dropped; begin the period later'));
+    await expect(read()).rejects.toMatchObject(refusal('were dropped; begin the period later'));
   expect((await revenue.recent('2d', '1d')).sums).toEqual([100, 100]);
 });
 
@@ -41,7 +41,7 @@ it('a window tells no period and no step that is shorter than its bucket', async
     () => calls.series(NOON - MINUTE, NOON + MINUTE, '10s'),
     () => calls.recent('1h', '1s'),
   ])
-    await expect(read(), String(read)).rejects.toMatchObject(refusal('has buckets of 1m'));
+    await expect(read()).rejects.toMatchObject(refusal('has buckets of 1m'));
   // The present bucket so far, as in the first minute of a day.
   expect(await calls.sum(NOON, clock.now())).toBe(5);
 });
@@ -124,7 +124,7 @@ it('6M is neither minutes nor months', async () => {
     async () => db.totals('w', { span: '6M' }).value(),
     async () => db.collection('c').configure({ ttl: '6M' }),
   ])
-    await expect(call(), String(call)).rejects.toMatchObject(refusal("write '6m' for minutes, or '180d'"));
+    await expect(call()).rejects.toMatchObject(refusal("write '6m' for minutes, or '180d'"));
   expect((await fetch(`${url}/v1/registers/r?ttl=6M`, { method: 'PUT', body: '1' })).status).toBe(400);
   expect((await run(['set', 'r', '1', '--ttl', '6M', '--at', url])).err).toContain("'180d'");
   await db.register('r').set(1, { ttl: '1H30M' });
@@ -143,7 +143,7 @@ it('a prefix is no pattern', async () => {
     async () => node.store.keys('stats/*'),
     async () => db.changes('stats/*').next(),
   ])
-    await expect(read(), String(read)).rejects.toMatchObject(refusal('not a pattern: "stats/" matches'));
+    await expect(read()).rejects.toMatchObject(refusal('not a pattern: "stats/" matches'));
   expect((await run(['export', '-', '--prefix', 'stats/*', '--at', urlOf(node)])).err).toContain('not a pattern');
   expect(await db.keys('routes/*/')).toEqual(['routes/*/a']);
 });

@@ -33,12 +33,12 @@ it.each([undefined, 4])('the SDK refuses a scaled key without its scale; partiti
     () => window.sum(0, EVER),
     () => window.recent('1h', '1m'),
     () => window.today('UTC'),
-    () => db.transaction((tx) => void tx.counter('revenue').increment(5)),
+    () => db.transaction((tx) => tx.counter('revenue').increment(5)),
     () => snapshot.counter('revenue').value(),
     () => new Promise((resolve, onError) => counter.subscribe(resolve, { onError })),
     () => new Promise((resolve, onError) => window.subscribeToday(resolve, 'UTC', { onError })),
   ];
-  for (const call of calls) await expect(call(), String(call)).rejects.toMatchObject(NAMES_THE_SCALE);
+  for (const call of calls) await expect(call()).rejects.toMatchObject(NAMES_THE_SCALE);
   expect(await amounts()).toEqual([19.99, 19.99]);
   expect((await db.totals('').value()).sum).toBe(39.98);
 });
@@ -60,7 +60,7 @@ it('an embedded store refuses it too, also through handles that are older than t
     () => window.add(5),
     () => window.series(0, 0, '1m'),
   ];
-  for (const call of calls) expect(call, String(call)).toThrow(expect.objectContaining(NAMES_THE_SCALE));
+  for (const call of calls) expect(call).toThrow(expect.objectContaining(NAMES_THE_SCALE));
   expect(eu.store.counter('revenue', CENTS).value()).toBe(19.99);
 });
 
@@ -113,7 +113,7 @@ it('a sum in whole numbers gets decimal places only with raise', async () => {
     () => window.add(1),
     () => window.today('UTC'),
   ])
-    await expect(call(), String(call)).rejects.toMatchObject({
+    await expect(call()).rejects.toMatchObject({
       code: 'CONFIG_CONFLICT',
       message: expect.stringContaining('raise: true'),
     });

@@ -35,6 +35,12 @@ export function checkOperation(permissions: Permissions, key: string, operation:
   if (!permissions.isAdmin) checkKeys(permissions, key, operation);
 }
 
+/** A wait for all keys reveals no data. */
+function checkSettled(permissions: Permissions, operation: Operation): void {
+  const { key } = readSettledOperand(operation);
+  if (key !== undefined) permissions.check('read', key);
+}
+
 function checkKeys(permissions: Permissions, key: string, operation: Operation): void {
   const { code, value, expiry } = operation;
   switch (code) {
@@ -53,18 +59,13 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
     case Op.store.keys:
     case Op.store.leases:
       // `value` is the prefix of the names to list.
-      permissions.checkAll('read', value as string);
-      return;
+      return permissions.checkAll('read', value as string);
     case Op.store.changes:
-      permissions.checkAll('read', readChangesOperand(operation).prefix);
-      return;
+      return permissions.checkAll('read', readChangesOperand(operation).prefix);
     case Op.store.totals:
       return permissions.checkAll('read', readTotalsOperand(operation).prefix);
-    case Op.store.settled: {
-      const { key: counter } = readSettledOperand(operation);
-      if (counter !== undefined) permissions.check('read', counter);
-      return;
-    }
+    case Op.store.settled:
+      return checkSettled(permissions, operation);
     case Op.store.version:
     case Op.store.ttl:
     case Op.store.settings:

@@ -128,7 +128,9 @@ export class Wallboard {
       const { at } = random.pick([...account.calls.values()]);
       return at - (at % SECONDS.bucket) + random.pick([0, 0, 1, SECONDS.bucket]);
     };
-    const [from, to] = [edge(), edge()].sort((a, b) => a - b) as [number, number];
+    const [from, end] = [edge(), edge()].sort((a, b) => a - b) as [number, number];
+    // A shorter period is refused.
+    const to = Math.max(end, from + SECONDS.bucket);
     const [window, step] = [this.#db.window(account.key('sum/seconds')), random.between(2, 30) * SECONDS.bucket];
     const [sum, series] = await Promise.all([window.sum(from, to), window.series(from, to, step)]);
     const expected = { sum: account.revenueIn(ids, from, to), series: [] as number[] };
