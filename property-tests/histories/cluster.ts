@@ -111,7 +111,7 @@ export class Client {
     writes.acknowledge(this.#answered);
     writes.beginBatch(number, 0);
     const once = id === undefined ? (isResent ? number : undefined) : { id };
-    writes.write(new Target(target.type, target.key, target.options, true), operation, 1, once);
+    writes.write(new Target(target.type, target.key, target.options), operation, 1, once);
     writes.finishTurn();
   }
 

@@ -64,6 +64,19 @@ it('waits in every interface until another node has undone all duplicates', asyn
   expect(await reads).toEqual(Array(7).fill(CALLS));
 });
 
+it('a counter does not wait for the duplicates of other keys', async () => {
+  const cluster = await createTestCluster({ regions: ['eu', 'us'] });
+  atTheEnd(() => cluster.close());
+  holdCorrections();
+  cluster.cut('eu');
+  for (const region of cluster.regions) await cluster.client(region).counter('ann').increment(5, { id: 'call' });
+  await cluster.client('us').counter('bob').increment(7);
+  cluster.heal();
+  const db = cluster.client('eu');
+  expect(await db.counter('bob').settledValue()).toBe(7);
+  await expect(db.counter('ann').settledValue({ timeout: 300 })).rejects.toMatchObject({ code: 'TIMEOUT' });
+});
+
 it('does not wait for a duplicate deposit that was spent', async () => {
   const cluster = await createTestCluster({ regions: ['eu', 'us'] });
   atTheEnd(() => cluster.close());

@@ -45,7 +45,7 @@ export async function whenSettled<T>(source: SettledRead<T>, options: WaitOption
 function countsOnce({ ids, replica }: Engine, key: string | undefined): boolean {
   // The index of the records lacks those of a large frame until that is merged.
   if (replica.overlay !== undefined) return false;
-  return key === undefined ? !ids.hasDuplicates && !ids.hasStaleVersions : !ids.hasDuplicates;
+  return key === undefined ? !ids.hasDuplicates && !ids.hasStaleVersions : !ids.hasDuplicatesAt(key);
 }
 
 function describeObstacle(unreachable: readonly string[]): string {

@@ -110,7 +110,7 @@ class Transaction {
     const end = Math.min(reader.writes.length, writes.length + ITEMS_PER_STEP);
     while (writes.length < end) {
       const { target: key, operation, isOuter } = reader.writes[writes.length] as (typeof reader.writes)[number];
-      const target = new Target(key.type, key.key, key.options, /* isOfSdk */ this.#ifMissing === 'ignore');
+      const target = new Target(key.type, key.key, key.options);
       checkType(target, operation.code);
       if (isStoreMethod(operation)) target.checkKey();
       else target.checkOptions(this.#store);

@@ -105,7 +105,7 @@ function play(lab: Lab): Record<string, string> {
   session.done = 2;
   session.failures.add(1, 'NOT_ALLOWED');
   session.results.keep(2, 12);
-  session.writeShare(new Target('gauge', 'agents', {}, true), operationOf(Op.gauge.add, [1]));
+  session.writeShare(new Target('gauge', 'agents', {}), operationOf(Op.gauge.add, [1]));
   session.announceMove(['eu', 1]);
   noteSession('session with outcomes', eu);
   return found;

@@ -128,7 +128,7 @@ describe('a duplicate in another region', () => {
     });
     lab.run(30_000, 100);
     const read = (tx) => [
-      tx.counter('money').value(),
+      tx.counter('money', { scale: 0 }).value(),
       tx.register('set').get(),
       tx.map('m').value(),
       tx.sorted('s').score('ann'),

@@ -27,6 +27,7 @@ import { checkOperation } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import type { CatchUp, WaitOptions } from '../../cluster/waits.js';
+import { asksSettled } from '../../http/address.js';
 import { allowPage } from '../../http/origins.js';
 import { EVENTS_TYPE, sendError, sendProblem } from '../../http/problem.js';
 import { sendRefusedLogin } from '../../http/refuse-credentials.js';
@@ -41,6 +42,7 @@ import { answerBlob, isBlobUrl } from './blobs.js';
 import { readBody } from './request-body.js';
 import { type RequestTurns, turnsOf } from './request-turns.js';
 import { MethodRefused } from './resources.js';
+import { settle } from './settled-reads.js';
 import { JSON_TYPE, send, ValueAnswers } from './value-answers.js';
 import { durableRegionsOf, failsFast, REPLAY_HEADER, WriteRequest } from './write-request.js';
 import type { Service } from '../../service/service.js';
@@ -202,7 +204,7 @@ export class DataRequests implements Frontend {
     // With `Cache-Control: no-cache`, the node first catches up with the other regions. Event streams ignore the
     // header: browsers send it with every stream, and a stream delivers the writes of other regions anyway.
     const isFresh = headers.accept !== EVENTS_TYPE && headers['cache-control']?.includes('no-cache') === true;
-    if (isFresh) void this.#readFresh(exchange);
+    if (isFresh || asksSettled(exchange.request.url as string)) void this.#readFresh(exchange);
     else this.#schedule(exchange, () => this.#executeRead(exchange));
   }
 
@@ -282,11 +284,14 @@ export class DataRequests implements Frontend {
     const { request, permissions } = exchange;
     try {
       // Refuses an invalid or forbidden read before other regions are contacted.
-      const { target, operation } = this.#recentReads.at(request.url as string).command;
+      const read = this.#recentReads.at(request.url as string);
+      const { target, operation } = read.command;
       checkOperation(permissions, target.key, operation);
       const heldBytes = 0;
       const { unreachable } = await this.#waitWhileConnected(exchange, heldBytes, (signal) =>
-        this.#host.fresh({ timeoutMs: FRESH_MS, signal }),
+        asksSettled(read.url)
+          ? settle(this.#host, read, request.headers.accept === EVENTS_TYPE, signal)
+          : this.#host.fresh({ timeoutMs: FRESH_MS, signal }),
       );
       // The token may have expired or been revoked during the wait. '' is the body of the GET.
       this.#host.service.access.recheckRequest(request, '');
