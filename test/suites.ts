@@ -36,6 +36,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/node/storage/lone-node.test', // mkfifo
     'test/objects/backed.test', // minio
     'test/objects/backing.test', // minio
+    'test/objects/open-outcomes.test', // minio
     'test/objects/write-order.test', // minio
     'test/package/peers.test', // the registry of npm, Node.js 24
     'test/tour.test', // redis-cli
@@ -88,6 +89,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/node/frontends/redis/patterns.test',
     'test/node/frontends/redis/scripts.test',
     'test/node/assembly/release.test',
+    'test/node/storage/answered-writes.test',
     'test/node/storage/export.test',
     'test/node/storage/kill.test',
     'test/node/storage/outage.test',

@@ -33,6 +33,7 @@ export function describeNode(node: DetailedStatus): string {
     `  data ${describeStorage(node.storage)}`,
     ...describeValuesOnDisk(node.memory),
     ...describePrimaries(node),
+    ...describeIds(node),
     ...describeCaches(node.memory),
     ...describeObjects(node),
     ...describePendingUploads(node),
@@ -232,4 +233,10 @@ function describeTraffic(wire: number, plain: number): string {
 function describeRemote({ node, state, dialFailure }: NodeStatus['peers'][number]): string {
   if (state !== 'remote' || dialFailure === undefined) return '';
   return `  ${node} is reached through other nodes: ${dialFailure.trouble} (${dialFailure.url})\n`;
+}
+
+function describeIds({ ids }: NodeStatus): string[] {
+  if (ids?.shortenedToMs === undefined) return [];
+  const hours = (ids.shortenedToMs / 3_600_000).toFixed(1);
+  return [`  ids of writes last only ${hours} h, because memory is short; raise --max-memory to keep them longer`];
 }

@@ -2,7 +2,18 @@
 export const INTENDED_EDITS: readonly { file: string; from: string; to: string; corrects: string }[] = [];
 
 /** The calls of random-calls.ts that get another answer on purpose. `before` and `now` narrow an entry to such answers. */
-export const CORRECTED_ANSWERS: readonly { call: RegExp; before?: RegExp; now?: RegExp; corrects: string }[] = [];
+export const CORRECTED_ANSWERS: readonly { call: RegExp; before?: RegExp; now?: RegExp; corrects: string }[] = [
+  {
+    call: /\bid: '|Idempotency-Key|MG\.ONCE/,
+    now: /ID_REUSED|'QUEUED', 'error ERR'|duplicate: true|204, '', 'true'|'QUEUED', \[ 0,/,
+    corrects: 'a write that shares its id and an operation with an earlier one is skipped or refused',
+  },
+  {
+    call: /\bid: '|Idempotency-Key|MG\.ONCE/,
+    before: /ID_REUSED|duplicate: true|'QUEUED', \[ 0,/,
+    corrects: 'writes with one id but no common operation both count',
+  },
+];
 
 /** A row matches a difference of `npm run compare` once its program has shrunk, so that each step in it is needed. */
 export interface IntendedDifference {

@@ -7,6 +7,7 @@ import { credit } from './credit.js';
 import { admissions } from './debits.js';
 import { deletions } from './deletions.js';
 import { embedded } from './embedded.js';
+import { everyType } from './every-type.js';
 import { filler } from './filler.js';
 import { deadAgents, gauges, visitors } from './gauges.js';
 import { freshInvoices, invoices } from './invoices.js';
@@ -25,6 +26,7 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   lives,
   billing,
   embedded,
+  everyType,
   totals,
   live,
   gauges,

@@ -428,7 +428,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     name: 'id-retention',
     value: '<time>',
     help: 'how long to remember the ids of writes, so that their duplicates are skipped',
-    defaultText: '1h',
+    defaultText: '1d',
     read: ([time]) => ({ idRetentionMs: millisecondsIn(time, MAX_NODE_MS.idRetentionMs) }),
   },
   {

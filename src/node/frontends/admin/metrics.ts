@@ -247,6 +247,16 @@ const COUNTERS: Readonly<Record<string, Family>> = {
     'Bytes that this node has sent to new copies.',
     ({ movedBytes }) => movedBytes,
   ),
+  merganser_duplicates_total: {
+    help: 'Writes that came again: the node has skipped them, or has executed and undone them.',
+    labels: ['outcome'],
+    samples: ({ status: { ids } }) =>
+      valuesByLabel({ skipped: ids?.skipped ?? 0, undone: ids?.undone ?? 0 }, 'outcome'),
+  },
+  merganser_ids_forgotten_early_total: singleValue(
+    'Ids of writes that the node has removed before the end of --id-retention, because memory was short.',
+    ({ ids }) => ids?.forgottenEarly ?? 0,
+  ),
   merganser_expired_keys_total: singleValue('Keys that have expired.', ({ expiredKeys }) => expiredKeys),
   merganser_connections_closed_for_memory_total: singleValue(
     'Connections that were closed because clients and peers held too much memory.',
