@@ -11,6 +11,7 @@
  * Source: the cluster version of etcd; the feature flags of ZFS, which are active from their first use.
  * Cost: until the first use, a few look-ups and a pass over the members.
  */
+import { FIRST_TIMESTAMP } from '../../base/hlc.js';
 import { NEVER } from '../../base/expiry-time.js';
 import { OLDEST_PROTOCOL, PROTOCOL } from '../../base/protocol-version.js';
 import * as registers from '../../crdt/register/register.js';
@@ -85,7 +86,7 @@ export class VersionGate {
   #writeOldestMark(): void {
     const access = this.#access;
     const { replica } = access;
-    const { cells, clock, self, slots, vv } = replica;
+    const { cells, self, slots, vv } = replica;
     // A deletion is never refused, so the mark waits for room.
     if (cells.room < CELLS_FOR_MARK) return;
     this.#hasOldestMark = true;
@@ -97,7 +98,8 @@ export class VersionGate {
     const cell = found === NO_CELL ? replica.create(registers.register.tag, length, NO_PARENT) : found;
     const dot = vv.get(self);
     access.beginChange(cell);
-    access.endChange(cell, registers.assign(slots, cells.head(cell), self, dot, clock.next(), true, NEVER, false), dot);
+    // It takes no timestamp, so that the clock still shows that of the write whose dot it shares.
+    access.endChange(cell, registers.assign(slots, cells.head(cell), self, dot, FIRST_TIMESTAMP, true), dot);
   }
 
   /** Whether the data of this replica needs the version already. */
