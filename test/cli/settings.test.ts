@@ -232,7 +232,7 @@ describe('merganser config', () => {
     expect(out).toMatch(/^ +region +eu +merganser\.toml:1$/m);
     expect(out).toMatch(/^ +node +eu-1 +--node$/m);
     expect(out).toMatch(/^ +flush +9ms +MERGANSER_FLUSH$/m);
-    expect(out).toMatch(/^ +data +\S+merganser-data.\S+-7400 +default$/m);
+    expect(out).toMatch(/^ +data +\S+merganser-data.eu-1 +default$/m);
     const shown = JSON.parse((await run(['config', '--json'], environment, folder)).out) as Record<string, object>;
     expect(Object.keys(shown)).toEqual(SERVER_OPTIONS.map(({ name }) => name));
     expect(shown.join).toEqual({ value: ['a:1', 'b:2'], source: 'MERGANSER_JOIN' });
