@@ -236,7 +236,7 @@ describe('merganser config', () => {
     const shown = JSON.parse((await run(['config', '--json'], environment, folder)).out) as Record<string, object>;
     expect(Object.keys(shown)).toEqual(SERVER_OPTIONS.map(({ name }) => name));
     expect(shown.join).toEqual({ value: ['a:1', 'b:2'], source: 'MERGANSER_JOIN' });
-    expect(shown.data).toEqual({ value: null, source: 'default' });
+    expect(shown.data).toEqual({ value: expect.stringMatching(/merganser-data.eu-7400$/), source: 'default' });
     expect(`${out}${JSON.stringify(shown)}`).not.toContain('do-not-show');
     expect(await run(['config', '--flush', 'fast'], {}, folder)).toMatchObject({ code: 1, out: '' });
   });
