@@ -124,7 +124,7 @@ export const ERRORS = {
   BAD_INVITATION:
     'An invitation is incomplete, expired or used, or another node issued it. It also ends when the secret of the cluster is replaced, or the access token revoked that requested it. Print a new one with merganser invite. A node with several secrets issues none: first remove the old one.',
   HOST_REFUSED:
-    'A request addressed the node by a host name that is not its own. If it is one, for example that of a proxy, allow it with --allow-host. Otherwise a web page tried to reach the node under the name of the page.',
+    'A request addressed the node by a host name that is not its own. If it is one, for example that of a proxy, allow it with --allow-host. Otherwise a web page tried to reach the node under the name of the page. A node without a secret also refuses all requests through a proxy.',
   BAD_CONFIG: 'A setting is wrong. The message names it, its source and the allowed values.',
   SERVICE_FAILED:
     'The service of the node could not be changed, or its log not be read. The message has the reason. Services need systemd and the rights of an administrator: repeat the command with sudo. Without systemd, start the node with merganser start, and stop it with Ctrl-C or SIGTERM.',
