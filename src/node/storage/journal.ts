@@ -455,8 +455,10 @@ export class Journal implements DiskPort {
     }
     if (!checkpoint.isComplete) return background.add(this.#checkpointing);
     await this.#answersWrite;
+    // Answers may append to the file again before `adopt` returns, and those are not synced.
+    const { written } = checkpoint;
     await this.#files.adopt(checkpoint);
-    this.#noteSynced(checkpoint.written);
+    this.#noteSynced(written);
   }
 
   /** Syncs the file if the policy or a client requires it. */

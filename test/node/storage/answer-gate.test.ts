@@ -1,6 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { AnswerGate } from '../../../src/node/storage/answer-gate.js';
 import { Folder } from '../../../src/node/storage/disk.js';
+import { JournalFiles } from '../../../src/node/storage/journal-files.js';
 import { Random } from '../../../src/testing/random.js';
 import { RawClient, requestOf } from '../frontends/redis/raw-client.js';
 import { aClient, aFolder, aNode, urlOf } from '../nodes.js';
@@ -121,4 +122,32 @@ it('has every answered write in the files at each moment, also while checkpoints
   }
   expect(answered).toBeGreaterThan(20);
   await journal.close();
+});
+
+it('calls no write synced that was appended while a small volume freed the replaced journal', async () => {
+  const disk = new FailingDisk(Random.seeded(1));
+  Object.defineProperty(disk, 'silence', { get: () => new Promise((resolve) => setImmediate(resolve)) });
+  const adopt = Reflect.get(JournalFiles.prototype, 'adopt');
+  let adoptions = 0;
+  const slow = vi.spyOn(JournalFiles.prototype, 'adopt').mockImplementation(async function (this: JournalFiles, file) {
+    await adopt.call(this, file);
+    for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => setImmediate(resolve));
+    adoptions++;
+  });
+  onTestFinished(() => slow.mockRestore());
+  const timers = { after: (ms: number, task: () => void) => (ms < 100 && setImmediate(task), () => undefined) };
+  const confirmed: [FailingDisk, number][] = [];
+  let onSynced = (): void => undefined;
+  const options = { checkpointBytes: 300, timers, now: () => performance.now(), onSynced: () => onSynced() };
+  const { store, journal } = await Machine.start(disk, options);
+  onSynced = () => void confirmed.push([disk.restarted(), journal.synced.get(store.replica.self)]);
+  await journal.save(true);
+  while (adoptions < 5) {
+    store.increment('calls');
+    void journal.answerGate.written();
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  await journal.close();
+  for (const [copy, dot] of confirmed)
+    expect((await Machine.start(copy)).store.counter('calls').value()).toBeGreaterThanOrEqual(dot);
 });

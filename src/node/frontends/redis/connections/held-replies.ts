@@ -60,12 +60,20 @@ export class HeldReplies {
     const { client, keyspace, route } = this.#context;
     if (route === undefined || !client.lastCommand.startsWith('flush')) this.#note(keyspace, mayHaveWritten, isWrite);
     else for (const used of route.used()) this.#note(used, true, true);
+    // A transaction can contain a flush.
+    if (route !== undefined && isWrite && client.lastCommand === 'exec')
+      for (const used of route.used()) this.#awaitJournal(used);
   }
 
-  #note({ store, service }: Context['keyspace'], mayHaveWritten: boolean, isWrite: boolean): void {
-    const { client, server } = this.#context;
-    const gate = isWrite ? service.durability.copies.answerGate : undefined;
+  #awaitJournal({ store, service }: Context['keyspace']): void {
+    const gate = service.durability.copies.answerGate;
     if (gate !== undefined) this.#hold(gate, store.dot);
+  }
+
+  #note(keyspace: Context['keyspace'], mayHaveWritten: boolean, isWrite: boolean): void {
+    const { client, server } = this.#context;
+    const { store } = keyspace;
+    if (isWrite) this.#awaitJournal(keyspace);
     if (client.port !== 'global' || server.primaries.global !== 'here') return;
     const quorum = server.primaries.quorumOf(store);
     if (quorum === undefined) return;
