@@ -73,6 +73,12 @@ it('refuses further uploads once the permission has ended, and delivers the earl
   expect(await stored()).toEqual(['a', 'b', 'd']);
 });
 
+it('refuses uploads while the store has never accepted the credentials', async () => {
+  const { node, put } = await inFrontOfS3(() => 401);
+  await expect.poll(() => node.status().problems.join()).toContain('bucket box rejects writes');
+  await expect(put('a')).rejects.toThrow('401');
+});
+
 it('serves credentials that may write only some keys', async () => {
   const { node, stored, put } = await inFrontOfS3((path) => (path.startsWith('/box/calls/') ? undefined : 403));
   await put('calls/a');

@@ -43,6 +43,15 @@ interface StoreError extends Error {
   readonly $metadata?: { readonly httpStatusCode?: number };
 }
 
+/** Like `toBackingError`, for a store that has accepted nothing yet. Later, credentials may only await their renewal. */
+export function toFirstError(error: unknown): MerganserError {
+  const failure = toBackingError(error);
+  const { name, $metadata } = error as StoreError;
+  const lacksCredentials =
+    $metadata?.httpStatusCode === 401 || /^(?:CredentialsProviderError|ExpiredToken)$/.test(name);
+  return lacksCredentials ? new StoreRefusal('AccessDenied', 403, failure.message) : failure;
+}
+
 /** Wraps any error as BACKING_STORE_FAILED. Returns a `MerganserError` unchanged. */
 export function toBackingError(error: unknown): MerganserError {
   if (error instanceof MerganserError) return error;

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { backoff } from '../../base/backoff.js';
 import { within } from '../../system/within.js';
 import type { BackingStore } from '../backing/backing-store.js';
-import { StoreRefusal, toBackingError } from '../backing/failure.js';
+import { StoreRefusal, toBackingError, toFirstError } from '../backing/failure.js';
 
 /** Writers wait this long for the first test, so that a silent store does not stop them. */
 const FIRST_TEST_MS = 2_000;
@@ -52,7 +52,7 @@ export class WritePermission {
 
   /** Ignores errors that a retry can fix, such as those of an outage. */
   noteFailure(error: unknown): void {
-    const failure = toBackingError(error);
+    const failure = this.#hasWritten ? toBackingError(error) : toFirstError(error);
     if (!(failure instanceof StoreRefusal)) return;
     if (this.refusal === undefined) this.#onRefusal(failure);
     this.refusal = failure;
