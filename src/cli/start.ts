@@ -14,7 +14,7 @@ import { detachFromReader } from './detach-output.js';
 import { processLog } from './process-log.js';
 import { ProgressLine } from './progress-line.js';
 import { ServerNode } from './server-node.js';
-import { explainDefaultFolder, withDefaultFolder } from './settings/default-folder.js';
+import { explainDefaultFolder, refuseOthersFolder, withDefaultFolder } from './settings/default-folder.js';
 import { refuseOtherUser } from './settings/other-user.js';
 import {
   changedSettings,
@@ -41,6 +41,7 @@ export async function start(flags: Flags): Promise<void> {
   // user, so the error suggests starting the service instead.
   refuseOtherUser(given, 'start its service with merganser restart');
   const collected = withDefaultFolder(given, chosenFile(flags, process.env));
+  await refuseOthersFolder(collected);
   const settings = resolveSettings(collected);
   const progress = new ProgressLine(process.stdout);
   // The progress line is a status line on the terminal. Erase it before each log entry, so that the two do not mix.

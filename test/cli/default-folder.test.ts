@@ -1,8 +1,10 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdir, realpath, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, realpath, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
+import { refuseOthersFolder, withDefaultFolder } from '../../src/cli/settings/default-folder.js';
+import { collectSettings } from '../../src/cli/settings/settings.js';
 import { atTheEnd } from '../node/nodes.js';
 import { testFolder } from '../objects/an-object-store.js';
 import { freePort } from '../processes/free-port.js';
@@ -75,4 +77,12 @@ it('records in the settings file that a node has no folder', async () => {
   const cwd = await testFolder();
   await run(['init', '--data', 'none'], {}, cwd);
   expect(await shownFolder(cwd)).toBe('none');
+});
+
+it('refuses a default folder that another user may have planted', async () => {
+  const cwd = await testFolder();
+  await mkdir(join(cwd, 'merganser-data'));
+  const settings = withDefaultFolder(collectSettings({}, {}), join(cwd, 'merganser.toml'));
+  await refuseOthersFolder(settings, () => false);
+  await expect(refuseOthersFolder(settings, () => true)).rejects.toThrow(/belongs to another user.*--data/);
 });

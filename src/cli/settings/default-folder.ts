@@ -6,9 +6,11 @@
  * A node with port 0 and without `--node` has a new name at each start. It could never find a folder again, so it gets
  * none.
  */
+import { lstat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { MerganserError } from '../../base/error.js';
 import { DEFAULT_REGION, defaultName } from '../../node/runtime/config.js';
+import { isOtherUser } from './other-user.js';
 import { DEFAULT_DATA_PARENT, NO_DATA_FOLDER } from './server-options.js';
 import { DEFAULT_FILE } from './settings-file.js';
 import { DEFAULT_SOURCE, resolveSettings, type Setting } from './settings.js';
@@ -22,6 +24,24 @@ export function withDefaultFolder(settings: readonly Setting[], file: string = D
   // The names `.` and `..` would lead to other folders.
   const folder = name && resolve(dirname(file), DEFAULT_DATA_PARENT, name.replace(/^\./, '%2E'));
   return settings.with(settings.indexOf(data), { ...data, texts: [folder ?? NO_DATA_FOLDER] });
+}
+
+/** In a shared directory, another user could plant tokens in the folder, or read the data. Errors: BAD_DATA_FOLDER. */
+export async function refuseOthersFolder(
+  settings: readonly Setting[],
+  isOther: (uid: number) => boolean = isOtherUser,
+): Promise<void> {
+  const { source, texts: [folder = NO_DATA_FOLDER] = [] } = settings.find(isData) as Setting;
+  if (source !== DEFAULT_SOURCE || folder === NO_DATA_FOLDER) return;
+  for (const path of [dirname(folder), folder]) {
+    // The start reports a path that cannot be read.
+    const owner = (await lstat(path).catch(() => undefined))?.uid;
+    if (owner !== undefined && isOther(owner))
+      throw new MerganserError(
+        'BAD_DATA_FOLDER',
+        `${path} belongs to another user. Name a data folder that you trust with --data DIR, or start the node as that user`,
+      );
+  }
 }
 
 /** Adds the remedies to an error of a folder that the user has not chosen. */
