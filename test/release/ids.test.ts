@@ -58,6 +58,7 @@ it('in each pair of releases and interfaces, also while the regions are cut apar
   });
   // A receipt of that release has no amount, but has the hash of its request.
   expect(await present.send.http('linked-up-http-http', 6)).toBe(422);
+  expect(await present.send.http('linked-up-sdk-sdk', -5)).toBe(422);
   link.cut();
   await deliverTwice('cut', () => undefined);
   expect(retries).toEqual([204, 204, 204, 204]);

@@ -1,12 +1,13 @@
 /** The name and the content under which a client's write counts once (store/features/ids/duplicates/once.ts). */
 import { hash } from 'node:crypto';
 import { checkIdOption, type ScopedId } from '../../base/write-id.js';
-import { entryOf, typeOf } from '../../protocol/methods.js';
+import { entryOf, Op, typeOf } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
 import { keysOfSingleWrite } from '../../store/features/ids/duplicates/former-names.js';
 import type { IdName, WriteContent } from '../../store/features/ids/duplicates/write-name.js';
 import { placeIn, type WriteOperation } from '../../store/writes/write-operations.js';
 import type { Permissions } from '../access/permissions.js';
+import { namesOfChanges } from './collections.js';
 import { kindOfWrite } from './write-kinds.js';
 
 /** The result of a write that was skipped. */
@@ -25,6 +26,8 @@ export function uncheckedName({ isAdmin, owner }: Permissions, id: string, scope
 
 export function operationOn(key: string, operation: Operation): WriteOperation {
   const { code, name, value } = operation;
+  if (code === Op.store.updateDocument || code === Op.map.assign)
+    return { code, key, fields: namesOfChanges(operation) };
   if (typeOf(code) === undefined) return { code, key };
   const { takes = '' } = entryOf(code).method;
   const { amount } = kindOfWrite(code);

@@ -37,11 +37,21 @@ export function recordWrites(source: EffectsSource, type: BuiltIn, handle: { rea
         code,
         key: handle.key,
         ...placeIn(takes, first, second),
+        fields: takes === 'fields' ? fieldsOf(first) : undefined,
       }));
 }
 
 export function recordDocumentWrites(source: EffectsSource, collection: { readonly name: string }): void {
   const prefix = documentPrefix(collection.name);
   for (const method of ['set', 'update', 'delete'] as const)
-    recordCalls(source, collection, method, (id) => ({ code: KEY_CODES[method], key: prefix + String(id) }));
+    recordCalls(source, collection, method, (id, changes) => ({
+      code: KEY_CODES[method],
+      key: prefix + String(id),
+      fields: method === 'update' ? fieldsOf(changes) : undefined,
+    }));
+}
+
+/** The write itself refuses what is no object. */
+function fieldsOf(changes: unknown): string[] {
+  return Object.keys(changes ?? {});
 }

@@ -1,5 +1,5 @@
 /** Records what a write with an id has added, so that it can be taken back (take-back.ts). Receipts store the effects. */
-import { isReservedName } from '../replica/cells/cells.js';
+import { isReservedName, LIVE } from '../replica/cells/cells.js';
 import type { Replica } from '../replica/replica.js';
 import { overwriteDotOf } from '../../crdt/register/register-sums.js';
 import { SCHEMA } from '../../crdt/schema.js';
@@ -72,6 +72,20 @@ export class Effects {
       this.list.push([EffectKind.window, key, 0, 0, 0]);
   }
 
+  /**
+   * For a write that chooses at its node what it removes. Its executions may each have moved another element, which
+   * would be lost with the entry that was added for it.
+   */
+  keepMovedEntries(changedCells: readonly number[]): void {
+    if (!this.list.some(([kind]) => addsEntry(kind))) return;
+    const replica = this.#replica;
+    const { cells } = replica;
+    const removed = changedCells.filter((cell) => cells.isChild(cell) && !cells.hasFlag(cell, LIVE));
+    const sources = [...new Set(removed.map((cell) => replica.keyCellOf(cell)))].map((cell) => cells.name(cell));
+    for (const effect of this.list.splice(0))
+      if (!addsEntry(effect[0]) || sources.every((source) => source === effect[1])) this.list.push(effect);
+  }
+
   /** Call it right after the change of the cell, whose dot it takes. */
   note(kind: Kind, cell: number, amount: number | string, place?: number | string): void {
     const { cells, self, slots } = this.#replica;
@@ -80,10 +94,14 @@ export class Effects {
     const at = place ?? (cells.isChild(cell) ? cells.name(cell) : null);
     if (this.recorder !== undefined) this.noteOperation(kind, key, at, amount);
     const head = cells.head(cell);
-    if (this.hasPopped && (kind === EffectKind.list || kind === EffectKind.stream)) return;
+    if (this.hasPopped && addsEntry(kind)) return;
     if (kind === EffectKind.register && overwriteDotOf(slots, head, self) > this.sinceDot) return;
     this.list.push([kind, key, at, slots.dot(slots.find(head, self)), amount]);
   }
+}
+
+function addsEntry(kind: Kind): boolean {
+  return kind === EffectKind.list || kind === EffectKind.stream;
 }
 
 function operationOf(kind: Kind, key: string, name: string | undefined, amount: number): WriteOperation {

@@ -11,6 +11,8 @@ export interface WriteOperation {
   /** The operands that are a field, a member or an element. */
   readonly name?: string | undefined;
   readonly element?: string | undefined;
+  /** Those that an `update` or `assign` changes. Each counts as an operation. */
+  readonly fields?: readonly string[] | undefined;
   /** What it adds, in the units that are stored. */
   readonly amount?: number | undefined;
 }
@@ -18,6 +20,7 @@ export interface WriteOperation {
 /** The codes of the methods for keys of any type, and for documents (protocol/methods.ts). */
 export const KEY_CODES = { delete: 12, expire: 17, set: 18, update: 19 } as const;
 
+const SYNONYMS: Readonly<Record<string, string>> = { clear: 'delete', assign: 'set' };
 /** A key has one type, so a method needs none. Redis does not know it either. */
 const METHODS = new Map<number | string, string>(
   [
@@ -25,19 +28,24 @@ const METHODS = new Map<number | string, string>(
     ...TYPE_NAMES.flatMap((type) =>
       Object.entries<{ readonly code: number }>(SCHEMA[type].writes).map(([name, { code }]) => [name, code] as const),
     ),
-  ].map(([name, code]) => [code, name === 'clear' ? 'delete' : name]),
+  ].map(([name, code]) => [code, SYNONYMS[name] ?? name]),
 );
 
 /** Returns each different operation as a text, with the sum of its amounts. The texts enter stored hashes. */
 export function amountsByOperation(operations: readonly WriteOperation[]): Map<string, number> {
   const amounts = new Map<string, number>();
-  for (const { code, key, name, element, amount = 0 } of operations) {
+  for (const { code, key, name, element, amount = 0 } of operations.flatMap(forEachField)) {
     const method = METHODS.get(code) ?? code;
     const [adding, n] = method === 'decrement' ? ['increment', -amount] : [method, amount];
     const text = JSON.stringify([adding, n < 0, key, name ?? element, name === undefined ? undefined : element]);
     amounts.set(text, (amounts.get(text) ?? 0) + n);
   }
   return amounts;
+}
+
+function forEachField(operation: WriteOperation): WriteOperation | WriteOperation[] {
+  const { code, key, fields = [] } = operation;
+  return fields.length === 0 ? operation : fields.map((name) => ({ code, key, name }));
 }
 
 /** Collects the keys and the operations of a function that writes through handles. */

@@ -164,3 +164,40 @@ it('regions that are cut apart keep one of the items that Redis adds, but each o
     2,
   ]);
 });
+
+it.each([
+  ['a pop', ['SPOP todo']],
+  ['a script', ["EVAL redis.call('SPOP',KEYS[1]) 1 todo"]],
+])('an item stays that was added beside %s, which removes another element in each region', async (_, removal) => {
+  const regions = await twoRegions();
+  const { us, eu, link, synchronised } = regions;
+  await synchronised();
+  link.cut();
+  for (const [i, node] of [us, eu].entries()) {
+    node.store.set('todo').add(`job${i}`);
+    await redis(node, 'tick', `RPUSH ready job${i}`, ...removal);
+    await redis(node, 'end', 'RPUSH ended call', 'SREM active call');
+  }
+  await healed(regions);
+  expect([us.store.list('ready').size(), us.store.list('ended').size()]).toEqual([2, 1]);
+});
+
+it('other fields, other scripts and other amounts make other writes', async () => {
+  const node = await aNode();
+  const calls = (await sdk(node)).collection('cases');
+  await calls.set('c1', { state: 'ringing' });
+  for (const changes of [{ state: 'up' }, { agent: 'ann' }, { state: 'late' }])
+    await calls.update('c1', changes, { id: 1 });
+  await http(node, 'POST /v1/maps/m', { assign: { a: 1 } }, '1');
+  await http(node, 'POST /v1/maps/m', { assign: { b: 2 } }, '1');
+  expect(await redis(node, 1, 'HSET m a 3')).toBe(true);
+  for (const command of ['DECR', 'INCR', 'DECR'])
+    await redis(node, 1, `EVAL redis.call('${command}',KEYS[1]) 1 balance`);
+  expect([await calls.get('c1'), node.store.map('m').value(), node.store.counter('balance').value()]).toEqual([
+    { state: 'up', agent: 'ann' },
+    { a: 1, b: 2 },
+    0,
+  ]);
+  await FORMS.embedded(node, 'charge', 'cents', 160);
+  await expect(FORMS.embedded(node, 'charge', 'cents', 206)).rejects.toMatchObject({ code: 'ID_REUSED' });
+});

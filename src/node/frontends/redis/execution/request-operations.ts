@@ -1,4 +1,5 @@
 /** The operations of a Redis command in the terms of the SDK, so that both know the ids of each other (once.ts). */
+import { hash } from 'node:crypto';
 import { Op } from '../../../../protocol/methods.js';
 import type { WriteOperation } from '../../../../store/writes/write-operations.js';
 import type { Request } from '../resp/request.js';
@@ -23,6 +24,10 @@ const forElements =
   (code: number): Translation =>
   (request) =>
     namesIn(request, 2, 1).map((element) => ({ code, element }));
+
+const runs =
+  (nameOf: (request: Request) => string): Translation =>
+  (request) => [{ code: 'script', name: nameOf(request) }];
 
 const setsFields: Translation = (request) => namesIn(request, 2, 2).map((name) => ({ code: Op.map.set, name }));
 
@@ -56,7 +61,9 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map(
     xtrim: calls(Op.stream.trim),
     xdel: forElements(Op.stream.delete),
     // A client sends the text of a script if the node does not know its hash.
-    'eval evalsha fcall': calls('script'),
+    eval: runs((request) => hash('sha1', request.bytesAt(1))),
+    evalsha: runs((request) => request.word(1)),
+    fcall: runs((request) => request.text(1)),
   }).flatMap(([commands, translation]) => commands.split(' ').map((command) => [command, translation] as const)),
 );
 

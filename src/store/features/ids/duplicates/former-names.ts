@@ -43,7 +43,10 @@ export class FormerNames {
   find(name: IdName, content: WriteContent): string | undefined {
     const [known, identity] = [this.#records, identityOf(name, content)];
     if (!known.knows(identity)) return undefined;
-    if (isClaimedOutside(known, identity, name.scope === undefined ? Group.requests : Group.scopes)) return identity;
+    if (isClaimedOutside(known, identity, name.scope === undefined ? Group.requests : Group.scopes)) {
+      this.checkRequest(name);
+      return identity;
+    }
     if (name.scope !== undefined) return undefined;
     const { exact, methods } = operationsOf(name, identity, content);
     const shared = [...exact, ...methods].find((hash) => known.knows(hash));

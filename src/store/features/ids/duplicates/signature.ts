@@ -10,7 +10,7 @@
  * first entry, or that release would find each reuse of an id contested.
  */
 import { assert } from '../../../../base/assert.js';
-import { HASH_LENGTH } from '../../../writes/id-hash.js';
+import { HASH_LENGTH, hashOf } from '../../../writes/id-hash.js';
 
 export interface Signature {
   readonly id: string;
@@ -25,12 +25,15 @@ const [MARKER, SCOPED, COUNT] = [0x80, 0x40, 0x3f];
 /** The largest prime that fits into two characters. */
 const AMOUNT_CHECKS = 16_381;
 
-/** @param hash of the id with the operation */
+/**
+ * Whole amounts have the same check only if they differ by a multiple of AMOUNT_CHECKS, and others by chance.
+ * @param hash of the id with the operation
+ */
 export function entryOf(hash: string, amount: number): string {
-  const digits = String(amount);
-  let check = 0;
-  for (let i = 0; i < digits.length; i++) check = (check * 131 + digits.charCodeAt(i)) % AMOUNT_CHECKS;
-  return hash.slice(0, OPERATION_LENGTH) + String.fromCharCode(check >> 7, check & 0x7f);
+  const operation = hash.slice(0, OPERATION_LENGTH);
+  if (!Number.isInteger(amount)) return operation + hashOf(amount).slice(OPERATION_LENGTH);
+  const check = Math.abs(amount) % AMOUNT_CHECKS;
+  return operation + String.fromCharCode(check >> 7, check & 0x7f);
 }
 
 /** An entry without its amount. */
