@@ -4,6 +4,7 @@ import { engineOf } from '../../src/store/engine.js';
 import { Corrections } from '../../src/store/features/ids/undoing/corrections.js';
 import { createTestCluster } from '../../src/testing/index.js';
 import { run } from '../cli/run.js';
+import { freePort } from '../processes/free-port.js';
 import { aClient, aNode, atTheEnd, urlOf } from './nodes.js';
 
 const CALLS = 300;
@@ -124,4 +125,10 @@ it('is refused where it has no meaning, and leaves a field of its name alone', a
     400,
   );
   expect(await (await fetch(`${url}/v1/collections/invoices?settled=false&count`)).json()).toBe(0);
+});
+
+it('rejects at an empty node that has never reached its cluster', async () => {
+  const node = await aNode({ join: [`ws://127.0.0.1:${await freePort(new Set())}`] });
+  const refusal = { code: 'TIMEOUT', message: expect.stringContaining('has not reached its seed') };
+  await expect(node.settled({ timeoutMs: 50 })).rejects.toMatchObject(refusal);
 });

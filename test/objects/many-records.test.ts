@@ -69,7 +69,7 @@ describe('a node that merges a large frame', () => {
     vi.useFakeTimers();
     onTestFinished(() => void vi.useRealTimers());
     const engine = store('a');
-    const waits = new Waits(engine, {} as Replication);
+    const waits = new Waits(engine, {} as Replication, () => []);
     const ended = vi.fn<() => void>();
     void waits.waitUntilSent(() => false, 10_000).then(ended);
     await vi.advanceTimersByTimeAsync(4000);

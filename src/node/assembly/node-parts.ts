@@ -68,6 +68,7 @@ import type { Folder } from '../storage/disk.js';
 import { StoredData } from '../storage/stored-data.js';
 import { realTimers } from '../runtime/timers.js';
 import { describeTransfer } from '../cluster/transfer-progress.js';
+import { isRedundant } from '../cluster/status.js';
 import { Waits } from '../cluster/waits.js';
 import { Primaries } from '../primary/primaries.js';
 import { PastShares } from '../cluster/past-shares.js';
@@ -204,7 +205,11 @@ export class NodeParts {
 
     // The parts behind the methods of the node, and behind its start and stop.
     const { driver, replicator, isSibling } = this;
-    this.waits = new Waits(engine, driver);
+    this.waits = new Waits(engine, driver, () =>
+      engine.replica.cluster.knowsAllNodes()
+        ? []
+        : this.endpoints.seeds().flatMap((seed) => (seed.synced || isRedundant(seed) ? [] : [seed.url])),
+    );
     this.primaries = new Primaries(this, options, listening?.port);
     this.digests = new Digests(engine);
     this.admin = new ClusterAdmin(engine, replicator.membership, driver, log, dropAfterMs);

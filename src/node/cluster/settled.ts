@@ -16,6 +16,7 @@ const RETRY_MS = 100;
 
 export interface SettledRead<T> {
   fresh(options: WaitOptions): Promise<Fresh>;
+  readonly waits: { unmetSeeds(): readonly string[] };
   /** The stores that must be settled. With partitions, they can change during the wait. */
   stores(): readonly Engine[];
   /** The key of a counter or window, if no other key is read. */
@@ -31,11 +32,16 @@ export async function whenSettled<T>(source: SettledRead<T>, options: WaitOption
   let obstacle: string | undefined;
   for (let leftMs = timeoutMs; ; leftMs = Math.max(1, Math.ceil(deadline - performance.now()))) {
     const { unreachable } = await source.fresh({ ...options, timeoutMs: leftMs });
-    if (unreachable.length === 0 && source.stores().every((store) => countsOnce(store, source.key)))
+    const [seed] = source.waits.unmetSeeds();
+    if (
+      unreachable.length === 0 &&
+      seed === undefined &&
+      source.stores().every((store) => countsOnce(store, source.key))
+    )
       return source.read?.();
     const isLast = performance.now() + RETRY_MS >= deadline;
     // The last barrier may merely have had too little time.
-    if (!isLast || obstacle === undefined) obstacle = describeObstacle(unreachable);
+    if (!isLast || obstacle === undefined) obstacle = describeObstacle(unreachable, seed);
     if (isLast) throw new MerganserError('TIMEOUT', `the read is not settled within ${timeoutMs} ms: ${obstacle}`);
     await new Promise((resolve) => void setTimeout(resolve, RETRY_MS));
   }
@@ -48,7 +54,9 @@ function countsOnce({ ids, replica }: Engine, key: string | undefined): boolean 
   return key === undefined ? !ids.hasDuplicates && !ids.hasStaleVersions : !ids.hasDuplicatesAt(key);
 }
 
-function describeObstacle(unreachable: readonly string[]): string {
+function describeObstacle(unreachable: readonly string[], seed: string | undefined): string {
+  if (unreachable.length === 0 && seed !== undefined)
+    return `this node has not reached its seed ${seed}, and may lack its writes; try again when it is reachable`;
   return unreachable.length === 0
     ? 'duplicates are still being undone; try again'
     : `writes of ${unreachable.join(', ')} may be missing; try again when all nodes are reachable, or evict those that are gone`;

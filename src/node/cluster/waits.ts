@@ -115,12 +115,15 @@ interface PendingWait {
 
 export class Waits {
   readonly durability: DurabilityQueue;
+  /** Seeds that may have writes, and of which the member table says nothing. */
+  readonly unmetSeeds: () => readonly string[];
   readonly #store: Engine;
   readonly #replication: Replication;
   readonly #pending = new Set<PendingWait>();
   #isClosed = false;
 
-  constructor(store: Engine, replication: Replication) {
+  constructor(store: Engine, replication: Replication, unmetSeeds: () => readonly string[]) {
+    this.unmetSeeds = unmetSeeds;
     this.#store = store;
     this.#replication = replication;
     this.durability = new DurabilityQueue(replication);

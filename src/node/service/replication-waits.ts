@@ -29,6 +29,7 @@ export interface NodeWaits {
   waitForToken(token: string, options: WaitOptions): Promise<void>;
   /** Errors: SHUTTING_DOWN. */
   fresh(options: WaitOptions): Promise<CatchUp>;
+  unmetSeeds(): readonly string[];
   /** Errors: those of objects/documents/backed-collections.ts. */
   useBacking<T>(request: BackingRequest, signal: AbortSignal, encode: (result: unknown) => Steps<T>): Promise<T>;
 }
@@ -100,7 +101,10 @@ export class ReplicationWaits {
     const { key, options, timeoutMs } = readSettledOperand(operation);
     const counter = key === undefined ? undefined : store.open('counter', key, options);
     const read = (): unknown => store.replica.moment.run(() => counter?.value());
-    return whenSettled({ fresh: (wait) => waits.fresh(wait), stores: () => [store], key, read }, { timeoutMs, signal });
+    return whenSettled(
+      { fresh: (wait) => waits.fresh(wait), waits, stores: () => [store], key, read },
+      { timeoutMs, signal },
+    );
   }
 
   /**

@@ -1,13 +1,13 @@
 /** Reads with `?settled`, which wait for the writes of all regions and for the undoing of their duplicates. */
 import { MerganserError } from '../../../base/error.js';
 import { typeOf } from '../../../protocol/methods.js';
-import type { Engine } from '../../../store/engine.js';
 import { whenSettled } from '../../cluster/settled.js';
 import type { Fresh, WaitOptions } from '../../cluster/waits.js';
+import type { Service } from '../../service/service.js';
 import type { UrlRead } from './recent-reads.js';
 
 interface Host {
-  readonly service: { readonly store: Engine };
+  readonly service: Pick<Service, 'store' | 'waits'>;
   fresh(options: WaitOptions): Promise<Fresh>;
 }
 
@@ -18,6 +18,7 @@ export async function settle(host: Host, read: UrlRead, wantsEvents: boolean, si
   const { target, operation } = read.command;
   const type = typeOf(operation.code);
   const key = type === 'counter' || type === 'window' ? target.key : undefined;
-  await whenSettled({ fresh: (options) => host.fresh(options), stores: () => [host.service.store], key }, { signal });
+  const { store, waits } = host.service;
+  await whenSettled({ fresh: (options) => host.fresh(options), waits, stores: () => [store], key }, { signal });
   return { unreachable: [] };
 }
