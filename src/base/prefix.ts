@@ -2,9 +2,9 @@
 import { describeValue } from './argument.js';
 import { MerganserError } from './error.js';
 
-/** Errors: BAD_ARGUMENT if the prefix has a `*`. */
+/** Errors: BAD_ARGUMENT if a `*` ends the prefix or one of its parts. Phone numbers such as `*97` begin with one. */
 export function refusePattern(prefix: string): void {
-  if (!prefix.includes('*')) return;
+  if (!/\*(?![\p{L}\p{N}])/u.test(prefix)) return;
   const beginning = describeValue(prefix.slice(0, prefix.indexOf('*')));
   throw new MerganserError(
     'BAD_ARGUMENT',

@@ -40,10 +40,13 @@ it('a window tells no period and no step that is shorter than its bucket', async
     () => calls.sum(NOON, NOON + 1000),
     () => calls.series(NOON - MINUTE, NOON + MINUTE, '10s'),
     () => calls.recent('1h', '1s'),
+    () => calls.recent('1h', '90s'),
   ])
     await expect(read()).rejects.toMatchObject(refusal('has buckets of 1m'));
   // The present bucket so far, as in the first minute of a day.
   expect(await calls.sum(NOON, clock.now())).toBe(5);
+  clock.advance(HOUR);
+  expect(await calls.sum(NOON, NOON + MINUTE - 1)).toBe(5);
 });
 
 it('the command line charts a window in steps that fit it', async () => {
@@ -146,6 +149,9 @@ it('a prefix is no pattern', async () => {
     await expect(read()).rejects.toMatchObject(refusal('not a pattern: "stats/" matches'));
   expect((await run(['export', '-', '--prefix', 'stats/*', '--at', urlOf(node)])).err).toContain('not a pattern');
   expect(await db.keys('routes/*/')).toEqual(['routes/*/a']);
+  expect(await (await RawClient.open(urlOf(node))).call('KEYS', 'routes/\\**')).toEqual(['routes/*/a']);
+  await db.counter('dial/*97/calls').increment(2);
+  expect(await db.totals('dial/*97/').value()).toMatchObject({ sum: 2 });
 });
 
 it('a Redis client cannot take the sum of a gauge below zero, but its own share', async () => {

@@ -28,7 +28,9 @@ export function checkPeriodFits(
   to: number,
   clock: { readonly wall: number },
 ): void {
-  const isSoFar = (width: number): boolean => from % width === 0 && to > clock.wall - PRESENT_MS;
+  // Programs often end a period with its last millisecond.
+  const isSoFar = (width: number): boolean =>
+    from % width === 0 && (to > clock.wall - PRESENT_MS || to === from + width - 1);
   checkSpanFits(
     key,
     widths.filter((width) => to - from < width && !isSoFar(width)),
@@ -42,6 +44,16 @@ export function checkMidnight(key: string, widths: readonly number[], timeZone: 
   throw new MerganserError(
     'BAD_ARGUMENT',
     `days in ${timeZone} start within a bucket of ${width} ms; use buckets of 15 minutes or less for ${describeValue(key)}`,
+  );
+}
+
+/** Steps of another width would hold more and fewer buckets in turn. */
+export function checkStepFits(key: string, widths: readonly number[], step: number): void {
+  const width = widths.find((ms) => step % ms !== 0);
+  if (width === undefined) return;
+  throw new MerganserError(
+    'BAD_ARGUMENT',
+    `${describeValue(key)} has buckets of ${formatDuration(width)}; step must be a multiple of that`,
   );
 }
 

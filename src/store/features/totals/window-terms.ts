@@ -4,10 +4,9 @@ import type { Span } from '../../../base/calendar.js';
 import { MerganserError } from '../../../base/error.js';
 import { addExactly, type ExactSum } from '../../../base/exact-sum.js';
 import { DEFAULT_BUCKET_MS, DEFAULT_KEEP_MS } from '../../../base/limits.js';
-import { formatDuration } from '../../../base/units.js';
 import type { Slots } from '../../../crdt/memory/slots.js';
 import * as windows from '../../../crdt/window/window.js';
-import { checkKept, checkMidnight, checkSpanFits } from '../../data-types/handles/window-periods.js';
+import { checkKept, checkMidnight, checkSpanFits, checkStepFits } from '../../data-types/handles/window-periods.js';
 import type { Period } from './period.js';
 
 /** Without a period, old buckets leave a total at this interval, because each move reads all its windows again. */
@@ -37,12 +36,7 @@ export function checkWindow(slots: Slots, head: number, key: string, period: Per
   const widths = windows.widthsOf(slots, head, from);
   if (timeZone === undefined) checkSpanFits(key, widths, length);
   else for (const midnight of ago === 0 ? [from] : [from, to]) checkMidnight(key, widths, timeZone, midnight);
-  const width = widths.find((ms) => (step ?? 0) % ms !== 0);
-  if (width !== undefined)
-    throw new MerganserError(
-      'BAD_ARGUMENT',
-      `${describeValue(key)} has buckets of ${formatDuration(width)}; step must be a multiple of that`,
-    );
+  checkStepFits(key, widths, step ?? 0);
 }
 
 /** By the number of the step, without the empty ones. */

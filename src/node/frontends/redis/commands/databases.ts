@@ -70,11 +70,14 @@ export function databaseIn({ route }: Context, request: Request, i: number, erro
 
 /** Calls `visit` with the keys of one database that begin with `prefix`, which includes its mark. */
 export function forEachKey(store: Engine, database: number, prefix: string, visit: (key: string) => void): void {
+  // The store would take a final `*` for a pattern.
+  let end = prefix.length;
+  while (prefix[end - 1] === '*') end--;
   for (let after = '', isMore = true; isMore;) {
-    const page = store.keys(prefix, { after, limit: PAGE_KEYS });
+    const page = store.keys(prefix.slice(0, end), { after, limit: PAGE_KEYS });
     for (const key of page) {
       // Database 0 has an empty mark, so its prefix can also match keys of other databases.
-      if (databaseOf(key) === database) visit(key);
+      if (databaseOf(key) === database && key.startsWith(prefix)) visit(key);
     }
     after = page.at(-1) ?? '';
     isMore = page.length === PAGE_KEYS;
