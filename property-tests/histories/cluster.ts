@@ -90,6 +90,7 @@ export class Client {
       superseded: ignore,
       checkTimeNext: ignore,
       answers: { writeFailed: ignore },
+      confirmWhenWritten: ignore,
       runInSteps: ({ steps, ended, done }) => {
         const result = finish(steps);
         ended();

@@ -45,6 +45,7 @@ class Client {
       batch: (_first, acked) => void (this.acked = acked),
       write: ({ code }) => note(`write ${code}`),
       read: (id, { code }) => {
+        if (code === Op.store.unreceived) return queueMicrotask(() => this.session.readDone(id, undefined));
         this.lastRead = id;
         note(`read ${code}`);
       },

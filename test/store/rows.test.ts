@@ -78,13 +78,13 @@ it('needs no memory for a write that changes nothing, and checks it before a row
   };
   call.access.guard.admitWrites = db.replica.checkMemoryForFrame = refuse;
   const before = db.digest();
-  calls.set('0', CALL);
   calls.update('0', { wait: 3, none: undefined });
   for (const method of ['delete', 'disable', 'persist']) call[method]('none');
   call.persist('wait');
   call.remove('none', 'a');
   call.expire('none', 5);
   for (const write of [
+    () => calls.set('0', CALL),
     () => calls.update('0', { note: 'n'.repeat(2000) }),
     () => call.set('wait', 4),
     () => call.increment('wait'),
@@ -110,7 +110,7 @@ it('keeps a row while two regions change, add and remove fields at once', () => 
   const merged = { queue: 'eu', wait: 4, talk: 60, agent: 'Ann', price: 2 };
   expect([us.get('1'), eu.get('1')]).toEqual([merged, merged]);
   us.delete('1');
-  eu.update('1', { talk: 61 });
+  eu.set('1', { talk: 61 });
   lab.run(100);
   expect([us.get('1'), eu.get('1')]).toEqual([{ talk: 61 }, { talk: 61 }]);
   for (const { store: db } of [a, b])

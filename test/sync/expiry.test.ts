@@ -12,20 +12,32 @@ function expectEqual(a: LabNode, b: LabNode): void {
 
 describe('a document of a collection with a ttl', () => {
   /** `a` runs `work` while `b` updates the document. Returns the document and its seconds left at both nodes. */
-  function afterConcurrentUpdate(work: (store: Engine) => unknown): unknown[] {
+  function afterConcurrentUpdate(
+    work: (store: Engine) => unknown,
+    update = (store: Engine): unknown => store.collection('pages').update('home', { hits: 1 }),
+  ): unknown[] {
     const { lab, a, b } = pair();
     a.store.collection('pages', { ttl: MINUTE }).set('home', { title: 'Home' });
     lab.run(10_000);
     work(a.store);
-    b.store.collection('pages').update('home', { hits: 1 });
+    update(b.store);
     lab.run(200);
     expectEqual(a, b);
     return [a.store.collection('pages').get('home'), Math.round((a.store.ttl('pages:home') as number) / 1000)];
   }
 
-  it('still expires if an update has survived its deletion', () => {
-    expect(afterConcurrentUpdate((store) => store.collection('pages').delete('home'))).toEqual([{ hits: 1 }, 50]);
-    expect(afterConcurrentUpdate((store) => store.delete('pages:home'))).toEqual([{ hits: 1 }, 50]);
+  it('is gone after a deletion beside an update', () => {
+    expect(afterConcurrentUpdate((store) => store.collection('pages').delete('home'))[0]).toBeUndefined();
+    expect(afterConcurrentUpdate((store) => store.delete('pages:home'))[0]).toBeUndefined();
+  });
+
+  it('still expires if a field has survived its deletion', () => {
+    const count = (store: Engine): void => store.map('pages:home').increment('hits');
+    expect(afterConcurrentUpdate((store) => store.collection('pages').delete('home'), count)).toEqual([
+      { hits: 1 },
+      50,
+    ]);
+    expect(afterConcurrentUpdate((store) => store.delete('pages:home'), count)).toEqual([{ hits: 1 }, 50]);
   });
 
   it.each([

@@ -127,7 +127,7 @@ describe('a paused request over HTTP', () => {
 
   it.each([
     ['POST /v1/transaction', transaction],
-    ['GET /v1/keys', undefined],
+    ['GET /v1/keys?limit=1000', undefined],
   ])('is given up if its access token is revoked: %s', async (line, body) => {
     const node = await aClosedNode();
     node.store.map('m').assign(FIELDS);
