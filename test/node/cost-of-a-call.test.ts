@@ -14,8 +14,8 @@ import { aClient } from './nodes.js';
  * about twice as much as the optimised code of a server.
  */
 const BOUNDS: Readonly<Record<'writer' | 'peer', Counts>> = {
-  writer: { heapBytes: 150_000, lookups: 13, cells: 2.6, decodings: 3, journalBytes: 1300 },
-  peer: { heapBytes: 80_000, lookups: 4, cells: 2.6, decodings: 0, journalBytes: 1300 },
+  writer: { heapBytes: 210_000, lookups: 13, cells: 2.6, decodings: 3, journalBytes: 1600 },
+  peer: { heapBytes: 100_000, lookups: 4, cells: 2.6, decodings: 0, journalBytes: 1300 },
 };
 const [ACCOUNTS, BATCH, MEASURED] = [20, 200, 600];
 

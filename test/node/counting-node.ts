@@ -33,6 +33,7 @@ const PROGRAM = `
 import { GCProfiler, getHeapStatistics } from 'node:v8';
 import { Driver } from ${urlOf('node/cluster/driver')};
 import { createNode } from ${urlOf('node/index')};
+import { AnswerGate } from ${urlOf('node/storage/answer-gate')};
 import { TransactionReader } from ${urlOf('protocol/transaction')};
 import { Cells, NO_PARENT } from ${urlOf('store/replica/cells/cells')};
 import { engineOf } from ${urlOf('store/engine')};
@@ -72,6 +73,9 @@ Driver.prototype.step = function () {
   }
   steppedWrites = countWrites();
 };
+
+// How many answers share an append depends on the speed of the disk, so here they wait for none.
+Object.defineProperty(AnswerGate.prototype, 'confirmed', { get: () => Infinity });
 
 // What was allocated is either still in use, or was freed by a collection.
 const collections = new GCProfiler();

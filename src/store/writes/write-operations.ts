@@ -36,7 +36,8 @@ export function amountsByOperation(operations: readonly WriteOperation[]): Map<s
   const amounts = new Map<string, number>();
   for (const { code, key, name, element, amount = 0 } of operations.flatMap(forEachField)) {
     const method = METHODS.get(code) ?? code;
-    const [adding, n] = method === 'decrement' ? ['increment', -amount] : [method, amount];
+    const adding = method === 'decrement' ? 'increment' : method;
+    const n = method === 'decrement' ? -amount : amount;
     const text = JSON.stringify([adding, n < 0, key, name ?? element, name === undefined ? undefined : element]);
     amounts.set(text, (amounts.get(text) ?? 0) + n);
   }

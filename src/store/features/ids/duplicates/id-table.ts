@@ -37,7 +37,9 @@ export class IdTable {
   has(text: string, from = 0, pages?: number[]): boolean {
     const entries = this.#shards[text.charCodeAt(from) % SHARDS]?.entries;
     if (entries === undefined) return false;
-    const [a, b, c] = [wordOf(text, from), wordOf(text, from + 4), wordOf(text, from + 8)];
+    const a = wordOf(text, from);
+    const b = wordOf(text, from + 4);
+    const c = wordOf(text, from + 8);
     for (let at = homeOf(entries, c); entries[at + PAGE] !== 0; at = (at + WORDS) % entries.length) {
       if (entries[at] !== a || entries[at + 1] !== b || entries[at + 2] !== c || !this.#isValid(entries, at)) continue;
       if (pages === undefined) return true;

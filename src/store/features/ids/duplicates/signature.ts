@@ -60,13 +60,14 @@ export function textOf({ id, isScoped, entries }: Signature): string {
 export function partsOf(text: string): (string | Signature)[] {
   const parts: (string | Signature)[] = [];
   for (let at = 0; at < text.length; at += HASH_LENGTH) {
-    const [marker, unit] = [text.charCodeAt(at), text.slice(at, at + HASH_LENGTH)];
+    const marker = text.charCodeAt(at);
+    const unit = text.slice(at, at + HASH_LENGTH);
     const entries: string[] = [];
     for (let left = marker < MARKER ? 0 : marker & COUNT; left > 0; left--) {
       at += HASH_LENGTH;
       entries.push(text.slice(at, at + HASH_LENGTH));
     }
-    const [first] = entries;
+    const first = entries[0];
     parts.push(
       first === undefined ? unit : { id: mixed(unit.slice(1), first), isScoped: (marker & SCOPED) !== 0, entries },
     );
