@@ -57,6 +57,8 @@ describe('the table of methods', () => {
       Op.store.waitFor,
       Op.store.fresh,
       Op.store.settled,
+      Op.store.unreceived,
+      Op.store.streamAfter,
       Op.store.changes,
       Op.store.totals,
     ];
