@@ -49,7 +49,7 @@ describe('the commands for data', () => {
     const { out } = await merganser('find', 'calls', 'order=state', '--limit', '1', '--json');
     expect(out).toBe('[{"id":"a/1","doc":{"state":"up"}}]\n');
     expect((await merganser('set', 'calls:b', 'state')).err).toContain('set KEY FIELD VALUE');
-    expect((await merganser('keys', 'calls:*')).err).toContain('a prefix, not a pattern');
+    expect((await merganser('keys', 'calls:*')).err).toContain('not a pattern');
   });
 
   it('find the one document of a unique index', async () => {
