@@ -96,7 +96,9 @@ function intendedAnswers(
 ): Map<number, number> {
   const rows = new Map<number, number>();
   for (const step of now.fault === undefined ? program.steps : []) {
-    const [was, is] = [before.refusals.get(step.id), now.refusals.get(step.id)];
+    const [code, is] = [before.refusals.get(step.id), now.refusals.get(step.id)];
+    // A durable write that times out was executed.
+    const was = code === 'TIMEOUT' && is !== undefined && is !== code ? undefined : code;
     if ((was === undefined) === (is === undefined)) continue;
     const what = is === undefined ? 'acceptance' : 'refusal';
     const difference = { what, subject: `step ${step.id}`, before: was ?? 'accepted', now: is ?? 'accepted' } as const;
