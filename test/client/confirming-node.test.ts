@@ -7,7 +7,10 @@ import { createTestCluster } from '../../src/testing/index.js';
 async function clientOf(regions: string[]) {
   const cluster = await createTestCluster({ regions });
   const db = await connect(regions.map(cluster.url.bind(cluster)), { recheck: Infinity });
-  onTestFinished(() => db.close({ signal: AbortSignal.abort() }).finally(() => cluster.close()));
+  onTestFinished(async () => {
+    await db.close({ signal: AbortSignal.abort() }).catch(() => undefined);
+    await cluster.close();
+  });
   const regionOfClient = () => db.status().connected!.region;
   return { cluster, db, regionOfClient, home: regionOfClient() };
 }
@@ -19,7 +22,7 @@ async function searchIsOver(): Promise<void> {
   take.mockRestore();
 }
 
-it('it leaves an isolated region, and its writes count once', async () => {
+it('leaves an isolated region, and its writes count once', async () => {
   const { cluster, db, home, regionOfClient } = await clientOf(['us', 'eu', 'ap']);
   cluster.cut(home);
   const options = { durable: 1, timeout: 60_000 };
@@ -34,7 +37,7 @@ it.each([
   ['two regions are separated', ['us', 'eu'], 1],
   ['no region reaches enough others', ['us', 'eu', 'ap'], 2],
   ['its writes need no other region', ['us', 'eu', 'ap'], 0],
-])('it stays if %s', async (_, regions, durable) => {
+])('stays if %s', async (_, regions, durable) => {
   const { cluster, db, home, regionOfClient } = await clientOf(regions);
   cluster.cut(home);
   const write = db.counter('paid').increment(10, { durable, timeout: 60_000 });
@@ -44,7 +47,7 @@ it.each([
   await write;
 });
 
-it('it stays at a node that still reaches enough regions', async () => {
+it('stays at a node that still reaches enough regions', async () => {
   const { cluster, db, home, regionOfClient } = await clientOf(['us', 'eu', 'ap']);
   cluster.cut(home === 'ap' ? 'eu' : 'ap');
   await db.counter('paid').increment(10, { durable: 1 });
