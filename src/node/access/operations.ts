@@ -70,8 +70,7 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
     case Op.store.ttl:
     case Op.store.settings:
       // `value` is the key.
-      permissions.check('read', value as string);
-      return;
+      return permissions.check('read', value as string);
     case Op.store.find:
     case Op.store.findUnique:
     case Op.store.count:

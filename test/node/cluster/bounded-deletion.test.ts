@@ -3,7 +3,7 @@ import { Redis } from 'ioredis';
 import { expect, it, onTestFinished } from 'vitest';
 import { createTestCluster } from '../../../src/testing/index.js';
 
-it('it is refused in every interface, unless it is forced', async () => {
+it('a deletion is refused in every interface, unless it is forced', async () => {
   const cluster = await createTestCluster({ regions: ['us', 'eu'] });
   const [db, redis] = [cluster.client('us'), new Redis(cluster.redisUrl('us'))];
   onTestFinished(() => (redis.disconnect(), cluster.close()));

@@ -128,11 +128,9 @@ it('calls no write synced that was appended while a small volume freed the repla
   const disk = new FailingDisk(Random.seeded(1));
   Object.defineProperty(disk, 'silence', { get: () => new Promise((resolve) => setImmediate(resolve)) });
   const adopt = Reflect.get(JournalFiles.prototype, 'adopt');
-  let adoptions = 0;
   const slow = vi.spyOn(JournalFiles.prototype, 'adopt').mockImplementation(async function (this: JournalFiles, file) {
     await adopt.call(this, file);
     for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => setImmediate(resolve));
-    adoptions++;
   });
   onTestFinished(() => slow.mockRestore());
   const timers = { after: (ms: number, task: () => void) => (ms < 100 && setImmediate(task), () => undefined) };
@@ -142,7 +140,7 @@ it('calls no write synced that was appended while a small volume freed the repla
   const { store, journal } = await Machine.start(disk, options);
   onSynced = () => void confirmed.push([disk.restarted(), journal.synced.get(store.replica.self)]);
   await journal.save(true);
-  while (adoptions < 5) {
+  while (slow.mock.calls.length < 6) {
     store.increment('calls');
     void journal.answerGate.written();
     await new Promise((resolve) => setImmediate(resolve));

@@ -75,7 +75,7 @@ describe.each([
     const write = (us, eu) => {
       us.delete('c');
       const fail = () => [eu.update('c', { note: 'new' }), eu.update('c', { note: Symbol('invalid') })];
-      expect(() => eu.store.transaction(fail)).toThrow();
+      expect(() => eu.store.transaction(fail)).toThrow(expect.objectContaining({ name: 'MerganserError' }));
       eu.map.set('agent', 'ann');
     };
     expect(after(write)).toEqual({ agent: 'ann' });
