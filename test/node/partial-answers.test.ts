@@ -40,7 +40,6 @@ it('a window tells no period and no step that is shorter than its bucket', async
     () => calls.sum(NOON, NOON + 1000),
     () => calls.series(NOON - MINUTE, NOON + MINUTE, '10s'),
     () => calls.recent('1h', '1s'),
-    () => calls.recent('1h', '90s'),
   ])
     await expect(read()).rejects.toMatchObject(refusal('has buckets of 1m'));
   // The present bucket so far, as in the first minute of a day.
