@@ -53,6 +53,7 @@ const NODE_FOLDERS: readonly string[] = [
   'memory',
   'storage',
   'cluster',
+  'decisions',
   'primary',
   'service',
   'http',

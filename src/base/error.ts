@@ -42,6 +42,12 @@ export const ERRORS = {
   TRANSACTION_NESTED: 'A transaction was started inside another one. Do the work in the outer one.',
   VERSION_CHANGED:
     'A key does not have the expected version, so nothing was done. Read the version and the value again, and repeat the request or transaction.',
+  NO_DECIDER:
+    'A condition, a unique value or a take needs a decision of the cluster, and this node cannot get one now, so nothing was done. Try again when most regions are reachable, or pass `local: true` to check only at this node.',
+  OUTCOME_UNKNOWN:
+    'The write has asked the cluster for a decision, and the answer did not arrive, so it may be done. Repeat it with the same id to learn the outcome.',
+  NEEDS_DECISION:
+    'A synchronous call of an embedded node has a condition, a unique value or a take, and cannot wait for the other nodes. Make it inside `await node.transaction(…)`, or pass `local: true` to check only at this node.',
   ID_REUSED:
     'This id was already used by a write that shares an operation with this one, but has another amount or other operations, so nothing was done. Give each new write its own id or scope.',
   READ_ONLY: 'A snapshot shows one moment and cannot be changed. Write to the store.',
@@ -182,7 +188,7 @@ export class MerganserError extends Error {
     super(message);
     if (typeof limit === 'number') Reflect.set(Error, 'stackTraceLimit', limit);
     this.code = code;
-    this.mayBeDone = mayBeDone;
+    this.mayBeDone = mayBeDone || code === 'OUTCOME_UNKNOWN';
     if (result !== undefined) this.result = result;
     if (code === 'INSUFFICIENT_RIGHTS') this.exhausted = exhaustedValueIn(message) !== undefined;
   }

@@ -5,10 +5,39 @@ import { checkKey } from './key.js';
 /** Key → version, as `store.version(key)` returns it. */
 export type Versions = Readonly<Record<string, string>>;
 
+/**
+ * The version may also be a list, as in the headers of HTTP: `in:A,B` or `not:A,B`, where `*` stands for any version of
+ * an existing key.
+ */
 export type VersionCondition = readonly [key: string, version: string];
 
 /** 16 hexadecimal digits, or '0' for a key that must not exist. */
 const VERSION = /^(?:0|[0-9a-f]{16})$/;
+
+/** The version of a key that does not exist. */
+export const MISSING = '0';
+const LIST = /^(in|not):/;
+
+/** Errors: as `checkVersions`. */
+export function checkCondition([key, expected]: VersionCondition): void {
+  checkVersions({ [key]: LIST.test(expected) ? MISSING : expected });
+}
+
+/** Says how a key differs from its condition; undefined if the condition holds. */
+export function differenceOf(version: string, expected: string): string | undefined {
+  const [prefix = '', kind] = LIST.exec(expected) ?? [];
+  const isListed = (named: string): boolean => version !== MISSING && (named === '*' || named === version);
+  const holds =
+    kind === undefined
+      ? version === expected
+      : expected.slice(prefix.length).split(',').some(isListed) === (kind === 'in');
+  if (holds) return undefined;
+  return version === MISSING
+    ? 'does not exist'
+    : expected === MISSING || kind === 'not'
+      ? 'exists already'
+      : 'has changed';
+}
 
 /** Validates the versions, and returns them as a list of pairs. Errors: BAD_ARGUMENT, BAD_KEY, KEY_TOO_LONG. */
 export function checkVersions(versions: Versions | undefined): VersionCondition[] {

@@ -276,9 +276,9 @@ program
 
 program
   .command('failover')
-  .description('make another region the primary one, which serves the global port for Redis clients')
-  .requiredOption('--to <region>', 'the new primary region')
-  .option(...atOption('any node'))
+  .description('let a node decide conditions although their voters are down, or move the global port with --to')
+  .option('--to <region>', 'the new primary region, which serves the global port for Redis clients')
+  .option(...atOption('the new decider, or with --to any node'))
   .option(...YES)
   .action(async (flags: FailoverFlags) => (await import('./failover.js')).failover(flags));
 

@@ -32,6 +32,7 @@ export function describeNode(node: DetailedStatus): string {
     `  memory: ${describeMemoryParts(node.memory)}`,
     `  data ${describeStorage(node.storage)}`,
     ...describeValuesOnDisk(node.memory),
+    ...describeDecisions(node),
     ...describePrimaries(node),
     ...describeIds(node),
     ...describeCaches(node.memory),
@@ -53,6 +54,16 @@ export function describeNode(node: DetailedStatus): string {
 function describeWayBack({ oldestRelease, olderMembers = [] }: NodeStatus): string[] {
   const held = olderMembers.length > 0 ? `; new features wait for ${olderMembers.join(', ')}` : '';
   return oldestRelease === undefined ? [] : [`  oldest release that can return: ${oldestRelease}${held}`];
+}
+
+function describeDecisions({ decisions, node }: NodeStatus): string[] {
+  const { voters = [], decider, obstacle, areLocal = false } = decisions ?? {};
+  if (areLocal) return ['  conditions are checked at each node alone, until all members are upgraded'];
+  if (obstacle !== undefined) return [`  conditions are refused: ${obstacle}`];
+  if (voters.every((voter) => voter === node)) return [];
+  return [
+    `  voters for conditions: ${voters.map((voter) => (voter === decider ? `${voter} (decides)` : voter)).join(', ')}`,
+  ];
 }
 
 function describePrimaries({ redis }: NodeStatus): string[] {

@@ -55,6 +55,7 @@ export interface SendOptions extends KeyWriteOptions {
     | undefined;
   readonly timeoutMs?: number | undefined;
   readonly failFast?: boolean | undefined;
+  readonly local?: boolean | undefined;
 }
 
 export interface WriteAtOptions extends KeyWriteOptions {

@@ -68,7 +68,7 @@ import type {
 /** Options of `take`. */
 export interface TakeCallOptions<T> extends TakeOptions<T>, WriteOptions, Pick<RightsOptions, 'timeoutMs'> {}
 
-const POLICY_OPTIONS = { indexes: true, unique: true, ttl: true, backing: true };
+const POLICY_OPTIONS = { indexes: true, unique: true, local: true, ttl: true, backing: true };
 const TAKE_OPTIONS = { ...WRITE_OPTIONS, timeoutMs: true, set: true, atLeastOnce: true } as const;
 /** The length of the random part of a new id: 16 hexadecimal digits, or 64 bits. */
 const RANDOM_CHARACTERS = 16;

@@ -140,7 +140,7 @@ export class PendingWrites extends PendingCalls {
     const hasLeft = code === 'NOT_ALLOWED' && this.get(id)?.operation.code === Op.presence.leave;
     const write = hasLeft ? this.removeCall(id) : this.forget(id);
     write?.reject(() => {
-      const error = errorOf(code, message, write.mayBeDone);
+      const error = errorOf(code, message, write.mayBeDone, code === 'OUTCOME_UNKNOWN' ? write.result : undefined);
       if (typeof write.once === 'number') REFUSED_REPETITIONS.set(error, write.once);
       return error;
     });

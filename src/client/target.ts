@@ -7,6 +7,7 @@
  * oldest number, and the earlier target is defined again when it is next used. Definitions and operations travel in the
  * same stream, so the node never applies an operation to the wrong key.
  */
+import { checkBoolean } from '../base/argument.js';
 import { checkKey } from '../base/key.js';
 import { MAX_TARGETS } from '../base/limits.js';
 import type { BatchWriter } from '../protocol/request.js';
@@ -42,6 +43,13 @@ export class Target {
 
 /** The target of operations on the store as a whole. The node ignores its type and its key. */
 export const STORE_TARGET: Target = new Target('register', ' ', NO_OPTIONS);
+
+/** The same target for a write that only its node checks. Errors: BAD_ARGUMENT. */
+export function withLocal(target: Target, local: boolean | undefined = false): Target {
+  if (!checkBoolean('local', local)) return target;
+  const { type, key, options, declaration } = target;
+  return Object.assign(new Target(type, key, { ...options, local }), { declaration });
+}
 
 /** The targets of one connection, by their numbers. */
 export class TargetNumbers {

@@ -18,7 +18,7 @@ import { Calls, type CallSink, type OpenTransaction, toCallerError } from './cal
 import { retryWhileRightsLack } from './with-rights.js';
 import { expiryIn } from './session.js';
 import { SUM_CODES } from './shares.js';
-import type { Target } from './target.js';
+import { type Target, withLocal } from './target.js';
 import { warn } from './warn.js';
 import { needsRights, type Use, usesOf, heldWritesOf } from './held-writes.js';
 
@@ -191,7 +191,8 @@ export class TransactionWrites implements CallSink, OpenTransaction {
     for (const { target, operation, alone } of this.#writes) writer.add(target, operation, alone && needsMarks);
     const targets = this.#writes.map(({ target }) => target);
     // With this target, the transaction fails if the policy of the collection is refused, as the write alone would.
-    const calls = this.#calls.on(targets.find(({ declaration }) => declaration !== undefined) ?? this.#calls.target);
+    const declaring = targets.find(({ declaration }) => declaration !== undefined);
+    const calls = this.#calls.on(withLocal(declaring ?? this.#calls.target, this.options.local));
     try {
       return await this.#sendInOrder(calls, targets, (repeats) =>
         calls.send(Op.store.transaction, { ...this.options, repeats, parts: this.#writes }, writer.finish()),

@@ -43,6 +43,8 @@ import type { IdOption } from '../base/write-id.js';
 export interface TransactionOptions extends WriteOptions, IdOption, Pick<RightsOptions, 'timeoutMs' | 'failFast'> {
   /** Keys with the versions that they must still have; see `Database.version`. */
   readonly if?: Versions | undefined;
+  /** Checks conditions and unique values only at the client's node, so that several nodes can each accept them. */
+  readonly local?: boolean | undefined;
 }
 
 const TRANSACTION_OPTIONS: Readonly<Record<keyof TransactionOptions, true>> = {
@@ -50,6 +52,7 @@ const TRANSACTION_OPTIONS: Readonly<Record<keyof TransactionOptions, true>> = {
   timeoutMs: true,
   failFast: true,
   if: true,
+  local: true,
   id: true,
   scope: true,
 };

@@ -342,9 +342,9 @@ export function readGreeting(bytes: Uint8Array): MerganserError | undefined {
  * Creates the error that a node has sent. Any code in capitals is accepted, because a newer node may have new codes.
  * @param mayBeDone whether the failed write may have been executed nevertheless
  */
-export function errorOf(code: string, message: string, mayBeDone?: boolean): MerganserError {
+export function errorOf(code: string, message: string, mayBeDone?: boolean, result?: unknown): MerganserError {
   return /^[A-Z_]+$/.test(code)
-    ? new MerganserError(code as ErrorCode, message, mayBeDone)
+    ? new MerganserError(code as ErrorCode, message, mayBeDone, result)
     : new MerganserError('MALFORMED_MESSAGE', `${code}: ${message}`);
 }
 

@@ -4,7 +4,7 @@
  *
  *   setDocument         the fields
  *   updateDocument      { set: fields, remove: names }
- *   declareCollection   { name, indexes, unique, ttl, backing, replaces }
+ *   declareCollection   { name, indexes, unique, local, ttl, backing, replaces }
  *   take                { name, query, set, remove, atLeastOnce, waiter }
  *   ids                 { name, prefix, options }
  *   backing             { name, method, id }
@@ -38,6 +38,8 @@ export interface CollectionOperand {
   readonly indexes?: readonly (string | readonly string[])[];
   /** For each unique constraint, its field or fields. */
   readonly unique?: readonly (string | readonly string[])[];
+  /** The unique constraints that only the node of a write checks. */
+  readonly local?: boolean | readonly (string | readonly string[])[];
   /** The lifetime of documents in milliseconds; null if they never expire. */
   readonly ttl?: number | null;
   /** The bucket in which documents are saved. */

@@ -7,6 +7,7 @@
  * A condition names the version that a key must still have. A *target* is the key of a write, with its data type and
  * the options of its handle.
  */
+import { joinBytes } from '../base/byte-array.js';
 import { Reader, Writer } from '../base/bytes.js';
 import { MerganserError } from '../base/error.js';
 import { MAX_CLIENT_MESSAGE_BYTES, MAX_TRANSACTION_WRITES } from '../base/limits.js';
@@ -109,6 +110,17 @@ export class TransactionReader {
     this.#reader = new Reader(bytes);
     this.conditions = readConditions(this.#reader);
     this.#position = this.#reader.position;
+  }
+
+  get bytes(): Uint8Array {
+    return this.#reader.source;
+  }
+
+  /** The same writes, as a transaction without conditions. */
+  withoutConditions(): TransactionReader {
+    const reader = new Reader(this.bytes);
+    readConditions(reader);
+    return new TransactionReader(joinBytes([new TransactionWriter([]).finish(), this.bytes.subarray(reader.position)]));
   }
 
   /** Decodes the next writes, and returns whether any are left. Errors: BAD_ARGUMENT, MALFORMED_MESSAGE, UNKNOWN_TYPE. */

@@ -67,6 +67,13 @@ import { type MemoryReport, readHeartbeat } from './wire/heartbeat-message.js';
  */
 const STALL_MS = 150;
 
+interface LinkState {
+  readonly peer: string;
+  readonly isWritable: boolean;
+  readonly rttMs: number;
+  readonly hasSameTable: boolean;
+}
+
 export class Replicator {
   /** The gossiped member table, failure detection and evictions. */
   readonly membership: Membership;
@@ -354,9 +361,11 @@ export class Replicator {
   // Queries.
 
   /** Describes an open link to an admitted peer. */
-  linkState(id: number): { readonly peer: string; readonly isWritable: boolean; readonly rttMs: number } | undefined {
+  linkState(id: number): LinkState | undefined {
     const link = this.#links.get(id);
-    return link?.member && { peer: link.member.node, isWritable: link.writable, rttMs: this.#heartbeats.rttMs(link) };
+    if (link?.member === undefined) return undefined;
+    const hasSameTable = this.membership.gossip.hasSameTable(link);
+    return { peer: link.member.node, isWritable: link.writable, rttMs: this.#heartbeats.rttMs(link), hasSameTable };
   }
 
   /** The round trip to the nearest peer; Infinity if none is known. */

@@ -28,6 +28,7 @@ export function aService(timers: Timers, options: Partial<ServiceOptions> = {}):
       isOnDisk: undefined,
       requestSync: () => undefined,
     }),
+    decisions: { areNeeded: false, isPaused: false, run: () => Promise.reject(new Error('no cluster')) },
     waits: {
       waitForToken: () => Promise.resolve(),
       fresh: () => Promise.resolve({ unreachable: [] }),

@@ -102,6 +102,7 @@ export class CopyRole implements Role {
     return (
       !readiness.isReady ||
       waits.hasPending ||
+      this.#parts.decisions.isBusy ||
       engine.replica.expiryIndex.isDueWithin(WAKING_MS) ||
       memory.limit.share > RESTING_MEMORY_SHARE
     );

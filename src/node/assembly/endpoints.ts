@@ -70,7 +70,7 @@ export interface EndpointsHost extends SharedParts {
 export interface EndpointsSource
   extends
     Omit<HttpSource, 'metrics' | 'slowCommands' | 'openApi' | 'activity' | 'objectStore' | 'unavailable'>,
-    Pick<ServiceOptions, 'documents'>,
+    Pick<ServiceOptions, 'documents' | 'decisions'>,
     Pick<DataHost, 'waitForCopies' | 'fresh'> {
   readonly waits: NodeWaits;
   readonly durability: DurabilityQueue;
@@ -221,7 +221,7 @@ export class Endpoints implements Transport {
     };
   }
 
-  #serviceOptions({ waits, durability, documents }: EndpointsSource): ServiceOptions {
+  #serviceOptions({ waits, durability, documents, decisions }: EndpointsSource): ServiceOptions {
     const { store, log, internalErrors, options, connectionMemory, access, readyForMs } = this.#host;
     const { region, graceMs, retentionMs } = options;
     return {
@@ -233,6 +233,7 @@ export class Endpoints implements Transport {
       internalErrors,
       durability,
       documents,
+      decisions,
       waits,
       isReady: () => readyForMs() >= 0,
       connectionMemory,

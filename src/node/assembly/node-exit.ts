@@ -189,6 +189,7 @@ export class NodeExit {
     driver.sayGoodbye();
     driver.stop();
     waits.close();
+    this.#parts.decisions.stop();
     await this.#releaseResources(isSaved);
     // With partitions, this store has no keys of the application, and the status of the closed node still reads it.
     if (this.#parts.partitions === undefined) engine.refuseReads(closedError);
@@ -707,7 +708,8 @@ export class NodeExit {
    * @param isMove whether this is the copy of a partition that is dropped. Errors: TIMEOUT; it then serves again
    */
   async redirectClients(isMove = false): Promise<void> {
-    const { endpoints, engine, replicator, waits } = this.#parts;
+    const { decisions, endpoints, engine, replicator, waits } = this.#parts;
+    if (decisions.areNeeded) await decisions.finish();
     if (isMove && !this.#refusesClients) return this.#moveClients();
     this.#refusesClients = true;
     if (this.#parts.partitions !== undefined) await this.#parts.partitions.redirectClients();

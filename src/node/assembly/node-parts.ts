@@ -71,6 +71,8 @@ import { describeTransfer } from '../cluster/transfer-progress.js';
 import { isRedundant } from '../cluster/status.js';
 import { Waits } from '../cluster/waits.js';
 import { Primaries } from '../primary/primaries.js';
+import { Decisions } from '../decisions/decisions.js';
+import { type Redo, redoerOf } from '../service/decided-writes.js';
 import { PastShares } from '../cluster/past-shares.js';
 import { GracePeriods } from '../cluster/grace-periods.js';
 import { OLDEST_PROTOCOL } from '../../base/protocol-version.js';
@@ -119,6 +121,8 @@ export class NodeParts {
   readonly readiness: Readiness;
   /** Promises that wait for replication. */
   readonly waits: Waits;
+  /** Gives conditions one winner in the cluster. */
+  readonly decisions: Decisions<Redo>;
   /** Decides at which node the commands of Redis clients run. */
   readonly primaries: Primaries;
   /** Computes the digest of all data, on request. */
@@ -210,6 +214,7 @@ export class NodeParts {
         ? []
         : this.endpoints.seeds().flatMap((seed) => (seed.synced || isRedundant(seed) ? [] : [seed.url])),
     );
+    this.decisions = new Decisions(this, redoerOf(engine), log);
     this.primaries = new Primaries(this, options, listening?.port);
     this.digests = new Digests(engine);
     this.admin = new ClusterAdmin(engine, replicator.membership, driver, log, dropAfterMs);
@@ -265,6 +270,23 @@ export class NodeParts {
     return this.replicator
       .statusOf(members, now)
       .map((peer) => ({ ...peer, dialFailure: this.endpoints.dialFailure(addresses.get(peer.node) ?? []) }));
+  }
+
+  /** Why there may be members that this store does not know, with the remedy. */
+  unknownMembers(): string | undefined {
+    if (this.host?.mayLackMembers() === true) return 'this copy of the partition has not met all others yet';
+    const [seed] = this.waits.unmetSeeds();
+    const remedy = 'start it, or if the cluster is new, run merganser bootstrap';
+    return seed === undefined ? undefined : `this node has not reached its seed ${seed}: ${remedy}`;
+  }
+
+  /** Begins to sync the data folder. Returns a test whether it has all that the store has now. */
+  save(): () => boolean {
+    const journal = this.dataFolder?.journal;
+    if (journal === undefined) return () => true;
+    const vv = this.engine.replica.vv.clone();
+    journal.requestSync();
+    return () => journal.synced.covers(vv);
   }
 
   /** Mistakes in the configuration of the network. */
@@ -372,7 +394,11 @@ export class NodeParts {
       onError: (error) => this.internalErrors.reportTask(error),
       maintain: () => this.#maintain(),
       finishStep: () => this.#finishStep(),
-      isAwaited: () => this.engine.isObservedByUsers || this.waits.hasPending || this.waits.durability.hasWaiters,
+      isAwaited: () =>
+        this.engine.isObservedByUsers ||
+        this.waits.hasPending ||
+        this.waits.durability.hasWaiters ||
+        this.decisions.isAwaited,
       ...this.role.driverOptions(),
     });
   }
@@ -455,6 +481,7 @@ export class NodeParts {
   #finishStep(): void {
     const now = this.driver.now();
     this.pastShares.judge(this.replicator.membership, now, this.host?.isLongDown);
+    this.internalErrors.run(() => this.decisions.step(now));
     this.endpoints.sendChanges();
     this.partitions?.step();
     this.waits.check();

@@ -20,7 +20,16 @@ import type { SharedParts } from './shared-parts.js';
 import type { DialledPeer, NodeStatus } from '../cluster/status.js';
 import type { StatusSource } from './status-source.js';
 import type { KeyedWaitOptions, Verification, WaitOptions, Waits } from '../cluster/waits.js';
+import type { Decisions } from '../decisions/decisions.js';
+import type { Redo } from '../service/decided-writes.js';
 import type { Engine } from '../../store/engine.js';
+
+/** A store, with what decides its conditions. */
+export interface DecidingParts {
+  readonly engine: Engine;
+  readonly waits: Waits;
+  readonly decisions: Decisions<Redo>;
+}
 
 /** What operators see of the partitions, and do with them. */
 export interface PartitionAdminPort extends PartitionOrders {
@@ -28,6 +37,7 @@ export interface PartitionAdminPort extends PartitionOrders {
   nodeStatus(source: StatusSource): NodeStatus;
   /** The stores of the node's copies. */
   stores(): Engine[];
+  decidingParts(): DecidingParts[];
   /** Adds the lag and the agreement of the copies to the node's peers. */
   peers(peers: readonly DialledPeer[]): DialledPeer[];
   /** Errors: PARTITION_UNAVAILABLE if the node has the only copy of a partition. */

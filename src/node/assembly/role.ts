@@ -30,6 +30,7 @@ export interface RoleParts {
   readonly objects: Objects;
   readonly endpoints: Endpoints;
   readonly waits: Waits;
+  readonly decisions: { readonly isBusy: boolean };
   readonly primaries: Primaries;
   readonly readiness: Readiness;
   readonly partitions: PartitionsPort | undefined;

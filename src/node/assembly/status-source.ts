@@ -19,6 +19,7 @@ type Copied =
   | 'maxBandwidth'
   | 'storage'
   | 'redis'
+  | 'decisions'
   | 'objects'
   | 'peers'
   | 'seeds'

@@ -32,6 +32,7 @@ const STATUS: Readonly<Partial<Record<ErrorCode, number>>> = {
   LEAVING: 503,
   BACKING_STORE_FAILED: 503,
   BAD_CHECKSUM: 503,
+  NO_DECIDER: 503,
   NO_SECOND_COPY: 503,
   NOT_READY: 503,
   OBJECT_UNAVAILABLE: 503,
@@ -41,6 +42,7 @@ const STATUS: Readonly<Partial<Record<ErrorCode, number>>> = {
   SHUTTING_DOWN: 503,
   STALE_INCARNATION: 503,
   TOO_MANY_KEYS: 503,
+  OUTCOME_UNKNOWN: 504,
   TIMEOUT: 504,
 };
 

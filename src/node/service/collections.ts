@@ -8,6 +8,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { checkPolicy } from '../../store/features/collections/policy.js';
 import type { Permissions } from '../access/permissions.js';
+import type { Claim } from '../../base/claims.js';
 import { documentPrefix } from '../../base/collection-name.js';
 import { isPlainObject } from '../../base/argument.js';
 import { openValue } from '../../base/encoded-items.js';
@@ -127,13 +128,25 @@ function writeNow(store: Engine, collection: Collection, key: string, operation:
   const expiry = operation.expiry ?? NO_OPTIONS;
   if (operation.code === Op.store.updateDocument)
     return collection.updateForClient(key, changesOfUpdate(operation), expiry);
-  collection.setForClient(
-    key,
-    WrittenFields.inOperand(operation.value) ?? WrittenFields.of(readFields(operation)),
-    expiry,
-  );
+  collection.setForClient(key, fieldsOfSet(operation), expiry);
   store.keyWatches.onReplacement?.(key);
   return true;
+}
+
+function fieldsOfSet(operation: Operation): WrittenFields {
+  return WrittenFields.inOperand(operation.value) ?? WrittenFields.of(readFields(operation));
+}
+
+export function hasUniqueIndex(store: Engine, key: string): boolean {
+  return store.hasUniqueIndexes && store.collectionOf(key)?.hasUniqueIndex === true;
+}
+
+/** The claims of a write on unique values. Errors: those of its fields. */
+export function uniqueClaimsOf(store: Engine, key: string, operation: Operation): Claim[] {
+  if (!isDocumentWrite(operation.code) || !hasUniqueIndex(store, key)) return [];
+  const isUpdate = operation.code === Op.store.updateDocument;
+  const fields = isUpdate ? changesOfUpdate(operation) : fieldsOfSet(operation);
+  return (store.collectionOf(key) as Collection).claimsOf(fields, isUpdate);
 }
 
 /** An update has two operands, which may still be encoded: the fields to set, and the names of the fields to remove. */
@@ -205,10 +218,12 @@ export function declaresExistingPolicy(store: Engine, permissions: Permissions, 
     return false;
   const needed = checkPolicy(policyIn(operand));
   const present = store.collection(operand.name).policy();
-  const has = (kind: 'indexes' | 'unique'): boolean =>
+  const has = (kind: 'indexes' | 'unique' | 'local'): boolean =>
     (needed[kind] ?? []).every((index) => present[kind]?.some((other) => isDeepStrictEqual(index, other)));
   const hasTtl = needed.ttl === undefined || needed.ttl === (present.ttl ?? Number.POSITIVE_INFINITY);
-  return has('indexes') && has('unique') && hasTtl && (needed.backing ?? present.backing) === present.backing;
+  return (
+    has('indexes') && has('unique') && has('local') && hasTtl && (needed.backing ?? present.backing) === present.backing
+  );
 }
 
 /** Applies a declaration that a client repeats after a reconnect. Errors: those of the policy; MALFORMED_MESSAGE. */
@@ -220,11 +235,12 @@ export function restorePolicy(store: Engine, operation: Operation): void {
   store.restorePolicy(operand.name, { ...defaults, ...policyIn(operand) });
 }
 
-function policyIn({ indexes = [], unique = [], ttl, backing }: CollectionOperand): CollectionPolicy {
+function policyIn({ indexes = [], unique = [], local = false, ttl, backing }: CollectionOperand): CollectionPolicy {
   // A `ttl` of null means that documents never expire.
   return {
     indexes,
     unique,
+    local,
     ...(ttl !== undefined && { ttl: ttl ?? Number.POSITIVE_INFINITY }),
     ...(backing !== undefined && { backing }),
   };

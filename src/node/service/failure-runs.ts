@@ -39,6 +39,21 @@ export class FailureRuns {
     if (this.#runs.length > 2 * KEPT_DUPLICATES) this.#runs = this.#withLastDuplicates(KEPT_DUPLICATES);
   }
 
+  /** Changes the outcome of any write. @param code undefined if it has succeeded */
+  replace(number: number, code: string | undefined): void {
+    const others = this.#runs.flatMap(([from, to, old]): FailureRun[] =>
+      number < from || number > to
+        ? [[from, to, old]]
+        : [
+            [from, number - 1, old],
+            [number + 1, to, old],
+          ],
+    );
+    this.#runs = [];
+    this.#refusals = 0;
+    this.join(code === undefined ? others : [...others, [number, number, code]]);
+  }
+
   /**
    * Merges the runs from another copy of the session's record. Where runs overlap, the one that begins first wins:
    * `[4, 9, A]` and `[7, 12, B]` give `[4, 9, A]` and `[10, 12, B]`.

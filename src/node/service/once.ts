@@ -40,6 +40,6 @@ export function contentOfWrite(operation: WriteOperation): WriteContent {
   return { operations: [operation], keys: keysOfSingleWrite(operation) };
 }
 
-function sha256(text: string): string {
+export function sha256(text: string): string {
   return hash('sha256', text, 'binary');
 }

@@ -11,6 +11,7 @@ import { NO_OPTIONS } from '../../base/known-options.js';
 import { refuseFinalStar } from '../../base/prefix.js';
 import type { Engine } from '../../store/engine.js';
 import { Bounded } from '../../store/data-types/handles/bounded.js';
+import type { Counter } from '../../store/data-types/handles/counter.js';
 import type { Register } from '../../store/data-types/handles/register.js';
 import {
   followsCursor,
@@ -79,6 +80,8 @@ export function beginWrite(store: Engine, target: Target, operation: Operation, 
     return Bounded.requestRights(target.handle(store) as Bounded, operation.n);
   }
   const handle = target.handle(store);
+  // The front end has got the decision for it.
+  if (code === Op.counter.take) return (handle as Counter).take({ local: true });
   // `addContent` is a separate function, because its closure would cost an allocation in every call of this one.
   return expiry !== undefined && addsContent(code)
     ? addContent(store, target, operation, call)

@@ -14,6 +14,7 @@ import type { InternalErrors } from '../runtime/internal-errors.js';
 import type { NodeLog } from '../runtime/log.js';
 import type { Timers } from '../runtime/timers.js';
 import type { TurnQueue } from '../runtime/turn-queue.js';
+import type { WriteDecisions } from './decided-writes.js';
 import type { Frontend } from './frontend.js';
 import { Login } from './login.js';
 import type { Recorder } from './recorder.js';
@@ -45,6 +46,7 @@ export interface ServiceOptions extends Pick<SessionsOptions, 'quotas'> {
   readonly log: NodeLog;
   readonly internalErrors: InternalErrors;
   readonly durability: DurabilityQueue;
+  readonly decisions: WriteDecisions;
   readonly waits: NodeWaits;
   readonly isReady: () => boolean;
   readonly connectionMemory: ConnectionMemory;
@@ -75,6 +77,7 @@ export class Service {
   readonly slowLog: SlowLog;
   readonly topics: Topics;
   readonly durability: DurabilityQueue;
+  readonly decisions: WriteDecisions;
   /** Serves the requests that must wait for replication or for a backing store. */
   readonly waits: NodeWaits;
   /** The work of clients that was postponed to later turns of the event loop. */
@@ -104,6 +107,7 @@ export class Service {
     this.access = options.access;
     this.recorder = options.recorder;
     this.durability = options.durability;
+    this.decisions = options.decisions;
     this.waits = options.waits;
     this.turns = options.turns;
     this.idReuse = options.idReuse ?? 'refuse';

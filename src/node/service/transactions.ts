@@ -13,15 +13,23 @@ import { addsContent, entryOf, isShare, Op } from '../../protocol/methods.js';
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
 import { commonPartition } from '../../protocol/partitions/scope.js';
-import { reportsExistence, transactionOf, type TransactionReader } from '../../protocol/transaction.js';
+import {
+  reportsExistence,
+  transactionOf,
+  type TransactionReader,
+  type TransactionWrite,
+} from '../../protocol/transaction.js';
 import type { Engine } from '../../store/engine.js';
 import { NO_CONTENT, type WriteContent, type WriteName } from '../../store/features/ids/duplicates/write-name.js';
-import { isDocumentWrite, prepareDocumentWrites, waitsForIndexes } from './collections.js';
+import { hasUniqueIndex, isDocumentWrite, prepareDocumentWrites, waitsForIndexes } from './collections.js';
 import { contentOfWrite, operationOn, SKIPPED } from './once.js';
 import { beginWrite, isStoreMethod, performWrite } from './operations.js';
 import { noteTransaction } from './spread-transactions.js';
 import { checkType, Target } from './target.js';
 import { kindOfWrite } from './write-kinds.js';
+
+/** Thrown to roll a transaction back. */
+const UNDO = new Error('the transaction is undone');
 
 interface Write {
   readonly target: Target;
@@ -31,7 +39,7 @@ interface Write {
 }
 
 /** How a transaction treats the update of a missing document: skip the update (SDK), or fail as a whole (HTTP). */
-type IfMissing = 'ignore' | 'refuse';
+export type IfMissing = 'ignore' | 'refuse';
 
 /**
  * Returns the result, or steps that lead to it. The result is SKIPPED for a duplicate, or else the indexes of the outer
@@ -51,6 +59,28 @@ export function performTransaction(
   const transaction = new Transaction(store, reader.conditions, ifMissing, name, content);
   const isReady = !reader.readPart() && !transaction.addPart(reader) && transaction.needsNoWait();
   return isReady ? transaction.commit() : transaction.commitInSteps(reader);
+}
+
+/**
+ * Checks the conditions of a transaction, and tries its writes to collections with unique indexes. Changes nothing.
+ * Errors: as `performTransaction`.
+ */
+export function tryTransaction(store: Engine, reader: TransactionReader, ifMissing: IfMissing): void {
+  const transaction = new Transaction(store, reader.conditions, ifMissing);
+  while (transaction.addPart(reader));
+  transaction.try();
+}
+
+/** What the id of a transaction refers to. */
+export function contentOfTransaction(writes: readonly TransactionWrite[]): WriteContent {
+  const own = ownWrites(writes);
+  return { operations: own.map(({ target, operation }) => operationOn(target.key, operation)), keys: own.map(keyOf) };
+}
+
+/** The id refers to the transaction's own writes, or to all if it has only outer ones. */
+function ownWrites<W extends TransactionWrite>(writes: readonly W[]): readonly W[] {
+  const own = writes.some(({ isOuter }) => isOuter) ? writes.filter(({ isOuter }) => !isOuter) : writes;
+  return own.length > 0 ? own : writes;
 }
 
 /** Like `performWrite`, but the result is SKIPPED for a duplicate. Further errors: BAD_ARGUMENT, ID_REUSED. */
@@ -85,7 +115,6 @@ class Transaction {
   readonly #ifMissing: IfMissing;
   readonly #name: WriteName | undefined;
   readonly #content: WriteContent | undefined;
-  #outerCount = 0;
   /** The indexes of the outer writes that have missed their keys. */
   #missed: number[] | undefined;
 
@@ -114,7 +143,6 @@ class Transaction {
       checkType(target, operation.code);
       if (isStoreMethod(operation)) target.checkKey();
       else target.checkOptions(this.#store);
-      if (isOuter) this.#outerCount++;
       writes.push({ target, operation, isOuter });
     }
     return end < reader.writes.length;
@@ -170,15 +198,23 @@ class Transaction {
   }
 
   #describe(): WriteContent {
-    if (this.#content !== undefined) return this.#content;
-    const own = this.#own;
-    return { operations: own.map(({ target, operation }) => operationOn(target.key, operation)), keys: own.map(keyOf) };
+    return this.#content ?? contentOfTransaction(this.writes);
   }
 
-  /** The id refers to the transaction's own writes, or to all if it has only outer ones. */
-  get #own(): readonly Write[] {
-    const isMixed = this.#outerCount > 0 && this.#outerCount < this.writes.length;
-    return isMixed ? this.writes.filter(({ isOuter }) => !isOuter) : this.writes;
+  /** The other writes are left out, because their outcome can depend on the node, as that of a debit does. */
+  try(): void {
+    const store = this.#store;
+    const tried = this.writes.splice(0).filter(({ target }) => hasUniqueIndex(store, target.key));
+    this.writes.push(...tried);
+    if (tried.length === 0) return store.checkConditions(this.#conditions);
+    try {
+      store.atomically(() => {
+        this.#write();
+        throw UNDO;
+      });
+    } catch (error) {
+      if (error !== UNDO) throw error;
+    }
   }
 
   /** Executes the writes without a pause. Errors: NOT_FOUND; BAD_ARGUMENT if they exceed a limit of transactions. */
@@ -204,7 +240,7 @@ class Transaction {
           `a transaction can add ${MAX_UNIQUE_LOOKUPS} values to unique indexes; divide it`,
         );
     }
-    const own = this.#own;
+    const own = ownWrites(writes);
     if (own !== writes) store.ids.tieReceiptTo(keyOf(own[0] as Write));
   };
 }
@@ -223,6 +259,6 @@ function checkPartition(store: Engine, { conditions, writes }: TransactionReader
   noteTransaction(store, keys);
 }
 
-function keyOf({ target }: Write): string {
+function keyOf({ target }: TransactionWrite): string {
   return target.key;
 }

@@ -9,7 +9,6 @@ import { finish } from '../../base/steps.js';
 import type { TypeName } from '../../crdt/crdt.js';
 import { checkCapacity } from '../replica/cells/capacity.js';
 import { type Cells, EXPIRED, LIVE, NO_CELL, NO_PARENT } from '../replica/cells/cells.js';
-import { VersionReader } from '../writes/key-version.js';
 import type { Moment } from '../replica/moment.js';
 import type { Replica } from '../replica/replica.js';
 import { writeToken } from '../replica/tokens/session-token.js';
@@ -60,10 +59,6 @@ export class CommandApi {
 
   otherRuns(only?: 'cut off'): readonly Actor[] {
     return this.#replica.cluster.otherRuns(only);
-  }
-
-  newVersionReader(): VersionReader {
-    return new VersionReader(this.#replica);
   }
 
   /** Whether a large frame is still being merged. Any command can then be slow. */

@@ -70,6 +70,8 @@ export const RESERVED = {
   lease: { prefix: 'lease ', split: 'cluster', backup: 'merged', export: 'copied' },
   columns: { prefix: 'columns/', split: 'cluster', backup: 'merged', export: 'omitted' },
   protocol: { prefix: 'protocol ', split: 'all', backup: 'merged', export: 'omitted' },
+  /** A split ends all processes, and each partition then chooses its own voters. */
+  decisions: { prefix: 'decisions/', split: 'none', backup: 'merged', export: 'omitted' },
   pastWriters: { prefix: 'past-writers', split: 'all', backup: 'merged', export: 'omitted' },
 
   // Partitions.

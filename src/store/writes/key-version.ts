@@ -10,14 +10,11 @@
  */
 import { MerganserError } from '../../base/error.js';
 import { MAX_VERSIONED_BYTES, MAX_VERSIONED_ELEMENTS } from '../../base/limits.js';
-import type { VersionCondition } from '../../base/transaction-conditions.js';
+import { differenceOf, MISSING, type VersionCondition } from '../../base/transaction-conditions.js';
 import { expiry } from '../../crdt/scalars/expiry.js';
 import { EXPIRES, LIVE } from '../replica/cells/cells.js';
 import { type Digest, hex, shownDigest } from '../replica/digests/digest.js';
 import type { Replica } from '../replica/replica.js';
-
-/** The version of a key that does not exist. */
-const MISSING = '0';
 
 /** The version of one key, which the caller has validated. Errors: BAD_ARGUMENT if the key is too large. */
 export function versionOf(replica: Replica, key: string): string {
@@ -25,7 +22,7 @@ export function versionOf(replica: Replica, key: string): string {
 }
 
 /** Reads the versions of several keys in one step. The limits hold for all of them together. */
-export class VersionReader {
+class VersionReader {
   readonly #replica: Replica;
   /** The results so far, so that a repeated key counts only once towards the limits. */
   readonly #versions = new Map<string, string>();
@@ -93,9 +90,7 @@ export class VersionReader {
 export function checkConditions(replica: Replica, conditions: readonly VersionCondition[]): void {
   const versions = new VersionReader(replica);
   for (const [key, expected] of conditions) {
-    const version = versions.read(key);
-    if (version === expected) continue;
-    const change = version === MISSING ? 'does not exist' : expected === MISSING ? 'exists already' : 'has changed';
-    throw new MerganserError('VERSION_CHANGED', `"${key}" ${change}; nothing was done`);
+    const change = differenceOf(versions.read(key), expected);
+    if (change !== undefined) throw new MerganserError('VERSION_CHANGED', `"${key}" ${change}; nothing was done`);
   }
 }

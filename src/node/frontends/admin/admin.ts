@@ -56,6 +56,8 @@ export interface AdminSource extends InvitationSource, PartitionSource, TokenSou
   reset(): void;
   /** Moves the global port for Redis clients to a region. Errors: BAD_ARGUMENT, TIMEOUT, SHUTTING_DOWN. */
   failOver(to: string, force: boolean): Promise<object>;
+  /** Makes this node decide conditions where the voters lack a majority. Returns the number of such stores. */
+  takeOverDecisions(): Promise<number>;
   slowCommands(): SlowCommands;
   readonly objects: Objects;
 }
@@ -148,9 +150,10 @@ export function adminApp(source: AdminSource): Hono {
       return c.json({ state: 'restarting' });
     }),
   );
-  app.post('/failover', withFields({ to: 'string', force: 'boolean?' }), async (c) => {
+  app.post('/failover', withFields({ to: 'string?', force: 'boolean?' }), async (c) => {
     const { to, force } = await readJsonBody(c);
-    return answerAfter(source.failOver(to as string, force === true));
+    if (to !== undefined) return answerAfter(source.failOver(to as string, force === true));
+    return answerAfter(source.takeOverDecisions().then((takenOver) => ({ takenOver })));
   });
   app.get('/slowlog', withFields({}), (c) => c.json(source.slowCommands()));
   app.get('/failed-uploads', withFields({}), (c) => c.json(source.objects.failedUploads()));

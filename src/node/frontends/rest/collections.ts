@@ -50,7 +50,7 @@ const READS: Readonly<Record<string, number>> = {
 /** The parameters that can accompany `?keys`, which lists ids. */
 const ID_LIST_PARAMETERS = { after: true, before: true, match: true, limit: true };
 /** The fields in the body of `PUT ?policy`. */
-const POLICY_FIELDS = { indexes: true, unique: true, ttl: true, backing: true };
+const POLICY_FIELDS = { indexes: true, unique: true, local: true, ttl: true, backing: true };
 /** The name of a parameter such as `at:gte`: a field and a comparison. */
 export const COMPARISON: RegExp = /^(.+):(gt|gte|lt|lte|ne|in|startsWith)$/s;
 /**

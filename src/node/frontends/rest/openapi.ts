@@ -200,7 +200,7 @@ function bodyOfCall(name: string, [first, ...others]: readonly [string, Json][])
 function collectionPaths(): Json {
   const tag = 'collection';
   const indexes = { type: 'array', items: ANY };
-  const policy = objectOf({ indexes, unique: indexes, ttl: NUMBER, backing: TEXT }, []);
+  const policy = objectOf({ indexes, unique: indexes, local: indexes, ttl: NUMBER, backing: TEXT }, []);
   const others = [
     inQuery('order', TEXT, 'The fields to sort by, such as state,-at; a minus sign means descending order'),
     inQuery('limit', NUMBER, 'The maximum number of documents'),

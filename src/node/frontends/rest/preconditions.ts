@@ -7,16 +7,13 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
-import type { VersionCondition } from '../../../base/transaction-conditions.js';
+import { MISSING, type VersionCondition } from '../../../base/transaction-conditions.js';
 import { checkKey } from '../../../base/key.js';
 import type { TypeName } from '../../../crdt/crdt.js';
 import type { Engine } from '../../../store/engine.js';
-import type { VersionReader } from '../../../store/writes/key-version.js';
 import type { Permissions } from '../../access/permissions.js';
 import type { Command } from './command.js';
 
-/** The version of a key that does not exist. */
-const MISSING = '0';
 /** Types without an entity tag: their values depend on the time, or on the nodes that are up. */
 const WITHOUT_TAG: ReadonlySet<TypeName> = new Set(['gauge', 'presence', 'window']);
 
@@ -41,44 +38,34 @@ const AROUND_VERSION = /^W\/|"|[-;].*/g;
 /** Whether a header `If-Match` or `If-None-Match` names this entity tag, with quotation marks or without. */
 export function matches(header: string, tag: string | undefined): boolean {
   if (tag === undefined) return false;
-  const version = tag.slice(1, -1);
-  return header.split(',').some((named) => ['*', version].includes(named.trim().replaceAll(AROUND_VERSION, '')));
+  return versionsIn(header).some((named) => named === '*' || named === tag.slice(1, -1));
 }
 
-/** The versions against which the conditions of a request are checked, and the permissions of its sender. */
-export interface ConditionContext {
-  readonly versions: Pick<VersionReader, 'read'>;
-  readonly permissions: Permissions;
-  /** Set to translate a request that will be skipped. */
-  readonly areConditionsMet?: boolean;
+function versionsIn(header: string): string[] {
+  return header.split(',').map((named) => named.trim().replaceAll(AROUND_VERSION, ''));
 }
 
 /**
- * Checks `If-Match` and `If-None-Match` against the present version of a command's key. Returns that version as the
- * condition for a transaction; undefined if the request has neither header. Errors: VERSION_CHANGED; BAD_ARGUMENT if
- * the command concerns no single key, or too much data; NOT_ALLOWED.
+ * Turns `If-Match` and `If-None-Match` into conditions on a command's key. Errors: BAD_ARGUMENT if the command concerns
+ * no single key; NOT_ALLOWED.
  */
-export function preconditionOf(
-  { versions, permissions, areConditionsMet = false }: ConditionContext,
-  { target: { name: key }, hasNoKey }: Command,
+export function preconditionsOf(
+  permissions: Permissions,
+  { target, hasNoKey }: Command,
   { 'if-match': match, 'if-none-match': noneMatch }: Pick<IncomingHttpHeaders, 'if-match' | 'if-none-match'>,
-): VersionCondition | undefined {
-  if (match === undefined && noneMatch === undefined) return undefined;
+): VersionCondition[] {
+  if (match === undefined && noneMatch === undefined) return [];
   if (hasNoKey === true)
     throw new MerganserError(
       'BAD_ARGUMENT',
       'only a key or a document has a version; use the condition with its address',
     );
   // Needs the permission to read, because the outcome reveals whether the key has changed.
+  const key = checkKey(target.name);
   permissions.check('read', key);
-  const version = versions.read(checkKey(key));
-  const tag = version === MISSING ? undefined : `"${version}"`;
-  const matchHolds = match === undefined || matches(match, tag);
-  const noneMatchHolds = noneMatch === undefined || !matches(noneMatch, tag);
-  if (areConditionsMet || (matchHolds && noneMatchHolds)) return [key, version];
-  const changeOfExistingKey = match === undefined ? 'exists already' : 'has changed';
-  const change = tag === undefined ? 'does not exist' : changeOfExistingKey;
-  throw new MerganserError('VERSION_CHANGED', `"${key}" ${change}; nothing was done`);
+  return Object.entries({ in: match, not: noneMatch }).flatMap(([kind, header]): VersionCondition[] =>
+    header === undefined ? [] : [[key, `${kind}:${versionsIn(header).join()}`]],
+  );
 }
 
 /**

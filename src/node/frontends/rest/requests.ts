@@ -44,7 +44,14 @@ import { type RequestTurns, turnsOf } from './request-turns.js';
 import { MethodRefused } from './resources.js';
 import { settle } from './settled-reads.js';
 import { JSON_TYPE, send, ValueAnswers } from './value-answers.js';
-import { durableRegionsOf, failsFast, REPLAY_HEADER, WriteRequest } from './write-request.js';
+import {
+  type Answer,
+  durableRegionsOf,
+  failsFast,
+  REPLAY_HEADER,
+  type Undecided,
+  WriteRequest,
+} from './write-request.js';
 import type { Service } from '../../service/service.js';
 import { RIGHTS_MS, RightsRetry } from '../../cluster/rights-retry.js';
 import { RefusedLogin } from '../../service/login.js';
@@ -381,7 +388,7 @@ export class DataRequests implements Frontend {
       retries.schedule(this.#host.service.timers, pauseMs, error, attempt);
       return true;
     };
-    const write = (): Steps<void> | undefined => this.#executeWrite(exchange, body);
+    const write = (): Steps<void> | undefined => this.#executeWrite({ ...exchange, retry }, body);
     const writeLong = (): Steps<void> =>
       this.#longBodies.execute(`a request of ${exchange.request.socket.remoteAddress}`, body.length, write);
     // If an attempt throws, `#retryOrFail` calls `retry`, which sets a timer for the next attempt.
@@ -399,13 +406,28 @@ export class DataRequests implements Frontend {
     const write = new WriteRequest(this.#host.service, exchange.request, exchange.permissions, body);
     // A short write returns its reply. A long write returns a generator that produces the reply.
     const reply = write.execute();
-    const confirm = (done: Reply): void => void this.#replyWhenDurable(exchange, write.copies, done);
+    const confirm = (answer: Answer): void =>
+      void (typeof answer === 'function'
+        ? this.#replyWhenDecided(exchange, write.copies, answer, body.length)
+        : this.#replyWhenDurable(exchange, write.copies, answer));
     if (!isSteps(reply)) {
       confirm(reply);
       return undefined;
     }
     this.#closeWhenCredentialsEnd(exchange);
     return finishWith(reply, confirm);
+  }
+
+  async #replyWhenDecided(exchange: Exchange, copies: Durability, decide: Undecided, heldBytes: number): Promise<void> {
+    this.#closeWhenCredentialsEnd(exchange);
+    try {
+      await this.#replyWhenDurable(exchange, copies, await this.#waitWhileConnected(exchange, heldBytes, decide));
+    } catch (error) {
+      // A take that this node has made returns its amount with the error.
+      const { json } = (error instanceof MerganserError ? (error.result as Reply | undefined) : undefined) ?? {};
+      if (json === undefined) return this.#retryOrFail(exchange, error);
+      sendProblem(exchange.response, 'OUTCOME_UNKNOWN', 504, (error as Error).message, JSON.stringify(json));
+    }
   }
 
   /**
@@ -450,6 +472,6 @@ export function refusalOfBody(): MerganserError {
   return new MerganserError('BAD_ARGUMENT', 'a GET has no body; write the conditions into the address: ?state=queued');
 }
 
-function* finishWith(steps: Steps<Reply>, confirm: (reply: Reply) => void): Steps<void> {
+function* finishWith(steps: Steps<Answer>, confirm: (answer: Answer) => void): Steps<void> {
   confirm(yield* steps);
 }

@@ -25,7 +25,8 @@ import { Target } from '../../service/target.js';
 import { type Address, addressIn, isDataUrl, refuseParameters } from '../../http/address.js';
 import { readCollection, writeCollection } from './collections.js';
 import { type Command, parameterOf, readCommand, writeCommand } from './command.js';
-import { type ConditionContext, preconditionOf } from './preconditions.js';
+import type { Permissions } from '../../access/permissions.js';
+import { preconditionsOf } from './preconditions.js';
 import { leaseCommand, readLeases } from './leases.js';
 import { isVerb, type Verb } from './resources.js';
 import { readTotals } from './totals.js';
@@ -108,8 +109,8 @@ function refuseElement(element: string | undefined): void {
   throw new MerganserError('BAD_ARGUMENT', 'the path has too many parts; a slash within a key is written as %2F');
 }
 
-/** Translates the body of a POST to `/v1/transaction`. Errors: BAD_ARGUMENT, VERSION_CHANGED, those of the writes. */
-export function transactionCommand(store: Engine, context: ConditionContext, body: unknown): Command {
+/** Translates the body of a POST to `/v1/transaction`. Errors: BAD_ARGUMENT, NOT_ALLOWED, those of the writes. */
+export function transactionCommand(store: Engine, permissions: Permissions, body: unknown): Command {
   const conditions: VersionCondition[] = [];
   const commands: Command[] = [];
   const requests = checkArray(TRANSACTION_FORM, openValue(body) as readonly unknown[]);
@@ -117,9 +118,9 @@ export function transactionCommand(store: Engine, context: ConditionContext, bod
     throw new MerganserError('BAD_ARGUMENT', `a transaction has at most ${MAX_TRANSACTION_WRITES} requests`);
   for (const [i, request] of requests.entries()) {
     try {
-      const { write, condition } = translateTransactionPart(store, context, openValue(request));
-      if (condition !== undefined) conditions.push(condition);
-      if (write !== undefined) commands.push(write);
+      const part = translateTransactionPart(store, permissions, openValue(request));
+      conditions.push(...part.conditions);
+      if (part.write !== undefined) commands.push(part.write);
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
       throw new MerganserError(error.code, `request ${i + 1}: ${error.message}`);
@@ -131,15 +132,15 @@ export function transactionCommand(store: Engine, context: ConditionContext, bod
 /** Translates one request of a transaction. A GET reads nothing; it only adds a condition on the version of its key. */
 function translateTransactionPart(
   store: Engine,
-  context: ConditionContext,
+  permissions: Permissions,
   request: unknown,
-): { readonly write: Command | undefined; readonly condition: VersionCondition | undefined } {
+): { readonly write: Command | undefined; readonly conditions: readonly VersionCondition[] } {
   if (!isPlainObject(request)) throw wrongArgument(TRANSACTION_FORM, request);
   const { method, path, body, ifMatch, ifNoneMatch } = checkKnown(request, REQUEST_FIELDS, 'field');
   const url = checkString('path', decoded(path));
   if (!isDataUrl(url)) throw wrongArgument('path must be /v1/TYPE/KEY or /v1/TYPE/KEY/ELEMENT', url);
   const address = addressIn(url);
-  for (const name of ['durable', 'failFast'])
+  for (const name of ['durable', 'failFast', 'local'])
     if (address.parameters.has(name))
       throw new MerganserError('BAD_ARGUMENT', `${name} applies to the whole transaction: /v1/transaction?${name}=1`);
   if (method === 'GET' && body !== undefined) throw wrongArgument('GET takes no body', body);
@@ -151,7 +152,7 @@ function translateTransactionPart(
   if (!isVerb(method) && !isConditionOnly)
     throw wrongArgument('method must be PUT, POST, PATCH or DELETE, or GET with ifMatch or ifNoneMatch', method);
   const write = isVerb(method) ? translateWrite(store, method, address, body) : undefined;
-  return { write, condition: preconditionOf(context, write ?? translateRead(address), headers) };
+  return { write, conditions: preconditionsOf(permissions, write ?? translateRead(address), headers) };
 }
 
 /**

@@ -10,12 +10,12 @@ import {
   type PartitionsStatus,
 } from '../../../sync/partitions/overview.js';
 import { listPartitions, soleCopiesOf } from '../../../sync/partitions/overview-text.js';
-import type { DialledPeer, NodeStatus } from '../../cluster/status.js';
+import type { DecisionsStatus, DialledPeer, NodeStatus } from '../../cluster/status.js';
 import { nodeStatus, sumOver } from '../../assembly/status-report.js';
 import type { StatusSource } from '../../assembly/status-source.js';
 import type { Copy } from '../copy.js';
 import type { Partitions } from '../partitions.js';
-import type { PartitionAdminPort } from '../../assembly/partition-ports.js';
+import type { DecidingParts, PartitionAdminPort } from '../../assembly/partition-ports.js';
 import { type Figures, figuresOf, ownFigures, publishFigures } from './figures.js';
 import { copyProblems, totalClients, totalMembers, totalPeers, totalStorage } from './totals.js';
 import type { Engine } from '../../../store/engine.js';
@@ -60,6 +60,10 @@ export class PartitionAdmin implements PartitionAdminPort {
     return this.#partitions.copies().map(({ parts }) => parts.engine);
   }
 
+  decidingParts(): DecidingParts[] {
+    return this.#partitions.copies().map(({ parts }) => parts);
+  }
+
   nodeStatus(source: StatusSource): NodeStatus {
     const copies = this.#partitions.copies();
     const figures = this.#figures();
@@ -70,6 +74,7 @@ export class PartitionAdmin implements PartitionAdminPort {
       members: totalMembers(source.members, copies),
       clients: source.clients && totalClients(source.clients, copies),
       storage: source.storage && totalStorage(source.storage, copies),
+      decisions: totalDecisions(copies.map(({ parts }) => parts.decisions.status)),
       progress: describeProgress(copies.map(({ parts }) => parts)),
       problems: [...new Set([...problemsOf(partitions, figures), ...source.problems, ...copyProblems(copies)])],
     };
@@ -224,4 +229,13 @@ function problemsOf(status: PartitionsStatus, figures: ReadonlyMap<string, Figur
       );
   }
   return problems;
+}
+
+/** Each partition has its own decider. */
+function totalDecisions(all: readonly DecisionsStatus[]): DecisionsStatus {
+  return {
+    voters: [...new Set(all.flatMap(({ voters }) => voters))].sort(),
+    obstacle: all.find(({ obstacle }) => obstacle !== undefined)?.obstacle,
+    ...(all.some(({ areLocal }) => areLocal) && { areLocal: true }),
+  };
 }

@@ -9,7 +9,9 @@
  * Example: with the scale 2, `increment(1.5)` adds 150 units. A handle with the scale 0 reads 150. One with the scale 3,
  * or without a scale, throws CONFIG_CONFLICT.
  */
-import { NO_OPTIONS, type NoOptions, refuseOptions } from '../../../base/known-options.js';
+import { checkBoolean } from '../../../base/argument.js';
+import { WRITES } from '../../../base/claims.js';
+import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../../base/known-options.js';
 import { unitsOf } from '../../../base/decimal.js';
 import { clamp } from '../../../base/exact-sum.js';
 import * as crdt from '../../../crdt/scalars/counter.js';
@@ -31,6 +33,11 @@ export interface CounterOptions {
   readonly scale?: number;
   /** Lets this `scale` apply to a counter that has a sum without one. That sum then counts as units of the last place. */
   readonly raise?: boolean;
+}
+
+export interface TakeTotalOptions {
+  /** Takes what this node shows without asking the others, so that several nodes can each take the same amount. */
+  readonly local?: boolean | undefined;
 }
 
 export class Counter extends Handle {
@@ -117,11 +124,16 @@ export class Counter extends Handle {
     if (this.access.replica.sessionSums.size > 0) this.#sums.reset();
   }
 
-  /** Returns the value, and removes exactly that, as GETDEL does. Concurrent increments stay. Errors: as `value`. */
-  take(options?: NoOptions): number {
+  /**
+   * Returns the value, and removes exactly that, as GETDEL does. Concurrent increments stay. Errors: as `value`;
+   * NEEDS_DECISION in a cluster, unless it is `local`.
+   */
+  take(options: TakeTotalOptions = NO_OPTIONS): number {
     const { access, key } = this;
+    const { local = false } = checkKnown(options, { local: true });
+    if (!checkBoolean('local', local)) access.decisionGuard.check('a take', () => [`${WRITES}${key}`]);
     return access.guard.atomically(() => {
-      const value = this.value(options);
+      const value = this.value();
       access.ids?.noteRemoval('take', key);
       if (access.typeOf(key) === 'register') new Register(access, key).delete();
       else this.reset();

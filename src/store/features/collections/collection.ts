@@ -30,6 +30,7 @@
  * or two, and less than that per index.
  */
 import { checkFunction, checkOptions, wrongArgument } from '../../../base/argument.js';
+import type { Claim } from '../../../base/claims.js';
 import { MerganserError } from '../../../base/error.js';
 import { type ExpiryOptions, NEVER } from '../../../base/expiry-time.js';
 import { checkKnown, NO_OPTIONS, type NoOptions, refuseOptions } from '../../../base/known-options.js';
@@ -76,7 +77,7 @@ import { type CollectionKeysOptions, listIds } from './ids.js';
 import { resultInSteps } from './result-in-steps.js';
 import type { Explanation, Item, Search } from './search.js';
 import { candidatesInSteps, chooseToTake, type TakeCall } from './take.js';
-import { checkUnique, checkUniqueQuery, type UniqueValues } from './unique.js';
+import { checkUnique, checkUniqueQuery, uniqueClaims, type UniqueValues } from './unique.js';
 import type { Waiter } from './waiters.js';
 import { checkWriteSize, isWide, readWide } from './wide-documents.js';
 import { TotalsHandle } from '../totals/totals-handle.js';
@@ -124,7 +125,7 @@ export type AnyDocument = Record<string, Value>;
  */
 export const AS_COPY: ExpiryOptions = Object.freeze({});
 
-const OPTIONS = { indexes: true, unique: true, ttl: true, backing: true, schema: true };
+const OPTIONS = { indexes: true, unique: true, local: true, ttl: true, backing: true, schema: true };
 const TAKE_OPTIONS = { set: true, atLeastOnce: true };
 /** A query pauses after reading this many fields of its result. */
 const FIELDS_PER_STEP = 512;
@@ -231,8 +232,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     const { names } = fields;
     const access = this.#access;
     const { ttl, unique } = this.#catalog.policyOf(this.name);
-    if (unique !== undefined && options !== AS_COPY)
-      checkUnique(this.#catalog, unique, { collection: this.name, key, fields: fields.object, keepsOthers: false });
+    if (unique !== undefined && options !== AS_COPY) this.#checkUnique(unique, key, fields, false, writer);
     const time = requestedExpiry(access, options) ?? this.#defaultExpiry(key, ttl);
     if (time !== undefined) checkMemoryForExpiry(access, key, map.tag);
     // `plainCell` is a fast look-up with three results:
@@ -299,8 +299,36 @@ export class Collection<T extends object = AnyDocument, Input = never> {
   add(doc: T | Input, options: ExpiryOptions = NO_OPTIONS): string {
     if (this.#access.effects?.keys !== undefined) throw addWithId();
     const id = this.newId();
+    this.#access.decisionGuard.noteNewKey(this.#prefix + id);
     this.set(id, doc, options);
     return id;
+  }
+
+  /** @param writer has got its decision already, or like `take` needs none */
+  #checkUnique(
+    unique: StoredPolicy['indexes'],
+    key: string,
+    fields: WrittenFields,
+    keepsOthers: boolean,
+    writer?: string,
+  ): void {
+    checkUnique(this.#catalog, unique, { collection: this.name, key, fields: fields.object, keepsOthers });
+    if (writer === undefined)
+      this.#access.decisionGuard.check('a unique value', () => this.claimsOf(fields, keepsOthers));
+  }
+
+  /** @internal */
+  get hasUniqueIndex(): boolean {
+    return this.#catalog.policyOf(this.name).unique !== undefined;
+  }
+
+  /** @internal The unique values that a write must have decided. */
+  claimsOf(fields: WrittenFields, keepsOthers: boolean): Claim[] {
+    return uniqueClaims(this.#catalog.policyOf(this.name), {
+      collection: this.name,
+      fields: fields.object,
+      keepsOthers,
+    });
   }
 
   #keyOf(id: string): string {
@@ -369,8 +397,7 @@ export class Collection<T extends object = AnyDocument, Input = never> {
             validateChanges(schema, key, documents.read(document), changes.object as Partial<T>, mayStayInvalid),
           );
     const { ttl, unique } = this.#catalog.policyOf(this.name);
-    if (unique !== undefined)
-      checkUnique(this.#catalog, unique, { collection: this.name, key, fields: fields.object, keepsOthers: true });
+    if (unique !== undefined) this.#checkUnique(unique, key, fields, true, writer);
     const time = requested ?? this.#expiryToRewrite(key, ttl);
     const sizeBefore = handle.size();
     const from = this.#access.replica.vv.get(this.#access.replica.self);

@@ -4,7 +4,7 @@
  *
  * A program declares the policy that it needs. A declaration adds missing indexes and keeps the others, so programs of
  * two releases can run side by side. If regions change the policy concurrently, the register keeps each write as a
- * *version*. The collection then has the indexes of all versions, and an index is unique if any version declares it so.
+ * *version*. The collection then has the indexes of all versions, and an index is unique or local if any version says so.
  * `ttl` comes from the latest version, and `backing` from the latest version that has one.
  *
  * Example: one release of a program declares an index of `status`, the next release one of `agent`. While both run, the
@@ -47,6 +47,8 @@ export interface CollectionPolicy {
   readonly indexes?: readonly (string | readonly string[])[];
   /** Further indexes, whose values no two documents may share: `['email', ['account', 'name']]`. */
   readonly unique?: readonly (string | readonly string[])[];
+  /** Checks these unique indexes, or with `true` all of `unique`, only at the node of a write. */
+  readonly local?: boolean | readonly (string | readonly string[])[];
   /** Documents expire this many milliseconds after they were set; Infinity for never. */
   readonly ttl?: Duration;
   /** The bucket in whose backing store the documents are saved. */
@@ -58,6 +60,8 @@ export interface StoredPolicy {
   readonly indexes: readonly (readonly string[])[];
   /** Those of `indexes` that are unique; absent if there are none. */
   readonly unique?: readonly (readonly string[])[];
+  /** Those of `unique` that are checked only locally; absent if there are none. */
+  readonly local?: readonly (readonly string[])[];
   readonly ttl?: number;
   readonly backing?: string;
 }
@@ -78,15 +82,18 @@ type Version = Partial<StoredPolicy> & { readonly restored?: StoredPolicy };
  * a declared policy, because that would mean that no client has specified one.
  */
 const ENDLESS_TTL = Number.MAX_VALUE;
-const OPTIONS = { indexes: true, unique: true, ttl: true, backing: true };
+const OPTIONS = { indexes: true, unique: true, local: true, ttl: true, backing: true };
 const EMPTY: StoredPolicy = { indexes: [] };
 
 /** Validates a policy from the application, and converts it to normal form. Errors: BAD_ARGUMENT. */
 export function checkPolicy(policy: CollectionPolicy): StoredPolicy {
-  const { indexes = [], unique = [], ttl, backing } = checkKnown(checkOptions(policy), OPTIONS);
+  const { indexes = [], unique = [], local = false, ttl, backing } = checkKnown(checkOptions(policy), OPTIONS);
   const plain = checkArray('indexes must be an array of at most 64', indexes, MAX_INDEXES).map(checkIndex);
   const uniqueOnes = checkArray('unique must be an array of at most 64', unique, MAX_INDEXES).map(checkIndex);
-  const all = indexesOfAll([{ indexes: plain }, { indexes: uniqueOnes, unique: uniqueOnes }]);
+  const all = indexesOfAll([
+    { indexes: plain },
+    { indexes: uniqueOnes, unique: uniqueOnes, local: checkLocal(local, uniqueOnes) },
+  ]);
   if (all.indexes.length > MAX_INDEXES)
     throw new MerganserError('BAD_ARGUMENT', 'a policy has at most 64 indexes, including the unique ones');
   return {
@@ -94,6 +101,18 @@ export function checkPolicy(policy: CollectionPolicy): StoredPolicy {
     ...(ttl !== undefined && { ttl: checkTtl(ttl) }),
     ...(backing !== undefined && { backing: checkBucket(backing) }),
   };
+}
+
+function checkLocal(
+  local: NonNullable<CollectionPolicy['local']>,
+  unique: StoredPolicy['indexes'],
+): StoredPolicy['indexes'] {
+  if (local === false) return [];
+  const named =
+    local === true ? unique : checkArray('local must be true or an array', local, MAX_INDEXES).map(checkIndex);
+  const areUnique = withoutDuplicates([...unique, ...named]).length === withoutDuplicates(unique).length;
+  if (areUnique && (local !== true || unique.length > 0)) return named;
+  throw new MerganserError('BAD_ARGUMENT', "local applies to unique indexes: { unique: ['email'], local: true }");
 }
 
 function checkIndex(index: string | readonly string[]): readonly string[] {
@@ -224,7 +243,7 @@ function isAlreadyDeclared(parts: Parts, needed: StoredPolicy): boolean {
   if (needed.ttl !== undefined && mayChooseTtl(parts)) return false;
   if (needed.backing !== undefined && needed.backing !== declared.backing) return false;
   const all = indexesOfAll([declared, needed]);
-  return all.indexes.length === declared.indexes.length && all.unique?.length === declared.unique?.length;
+  return (['indexes', 'unique', 'local'] as const).every((kind) => all[kind]?.length === declared[kind]?.length);
 }
 
 function versionAfterDeclaring({ declared = EMPTY, restored }: Parts, needed: StoredPolicy): Version {
@@ -268,10 +287,11 @@ function checkIndexCount(name: string, present: StoredPolicy, needed: StoredPoli
 /** Whether a stored value has the form of a policy. A faulty member may have written anything. */
 function isPolicy(value: unknown): value is StoredPolicy {
   if (!isPlainObject(value)) return false;
-  const { indexes, unique, ttl, backing } = value;
+  const { indexes, unique, local, ttl, backing } = value;
   return (
     isIndexList(indexes) &&
     (unique === undefined || isIndexList(unique)) &&
+    (local === undefined || isIndexList(local)) &&
     (ttl === undefined || (typeof ttl === 'number' && ttl > 0)) &&
     (backing === undefined || typeof backing === 'string')
   );
@@ -286,11 +306,13 @@ function registerOf(access: Access, name: string): Register {
   return new Register(access, POLICY_PREFIX + name);
 }
 
-function indexesOfAll(policies: readonly StoredPolicy[]): Pick<StoredPolicy, 'indexes' | 'unique'> {
+function indexesOfAll(policies: readonly StoredPolicy[]): Pick<StoredPolicy, 'indexes' | 'unique' | 'local'> {
+  const local = withoutDuplicates(policies.flatMap((policy) => policy.local ?? []));
   const unique = withoutDuplicates(policies.flatMap((policy) => policy.unique ?? []));
   return {
     indexes: withoutDuplicates(policies.flatMap((policy) => policy.indexes)),
     ...(unique.length > 0 && { unique }),
+    ...(local.length > 0 && { local }),
   };
 }
 

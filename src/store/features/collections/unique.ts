@@ -2,8 +2,9 @@
  * Enforces unique indexes: ordinary indexes that the collection's settings (its *policy*) also list under `unique`. A
  * write through the collection first looks up its new values there, and is refused if another document has one.
  *
- * The check sees only this replica. Merged frames and writes to a document as a map are not checked, so duplicates can
- * exist. Two rules cope with them. `findUnique` returns the duplicate with the smallest id, so that all regions agree.
+ * The check sees only this replica, so in a cluster the write first claims its values (base/claims.ts). Local indexes and
+ * writes to a document as a map claim nothing, so duplicates can exist. Two rules cope with them.
+ * `findUnique` returns the duplicate with the smallest id, so that all regions agree.
  * And a write is checked only for the values that it adds to its document, so that a duplicate can still be updated.
  *
  * Example: `eu` sets u2 and `us` sets u1, both with the same address. After the merge, `findUnique` returns u1 in both.
@@ -12,7 +13,9 @@
  * Cost: a write that adds a value brings the indexes up to date, as a query does, and makes one look-up per value.
  */
 import { describeValue } from '../../../base/argument.js';
+import { ADDS, type Claim, claimOf, WRITES } from '../../../base/claims.js';
 import { MerganserError } from '../../../base/error.js';
+import { hashText } from '../../../base/hash.js';
 import { checkKnown } from '../../../base/known-options.js';
 import { MAX_UNIQUE_LOOKUPS } from '../../../base/limits.js';
 import { isWellFormed } from '../../../base/text.js';
@@ -45,6 +48,8 @@ type IndexKey = readonly Value[];
 
 /** The most elements that one write may add to a unique array. It is limited because the check cannot pause. */
 const MAX_ELEMENTS = 1000;
+/** A write with more elements claims the whole index. */
+const MAX_CLAIMED = 64;
 /** The arguments `range` and `isDescending` of `ValueIndex.visit`, for the look-up of one exact key. */
 const NO_RANGE = undefined;
 const IN_ASCENDING_ORDER = false;
@@ -79,6 +84,28 @@ export function checkUnique(catalog: Catalog, unique: StoredPolicy['indexes'], w
       throw new MerganserError('UNIQUE_VIOLATION', `another document of ${collection} has ${values}`);
     }
   }
+}
+
+/** A write that names only a part of an index claims all of it, because the rest of its value can still change. */
+export function uniqueClaims(
+  { unique = [], local = [] }: StoredPolicy,
+  { collection, fields: written, keepsOthers }: Omit<PlannedWrite, 'key'>,
+): Claim[] {
+  const localOnes = local.map((names) => JSON.stringify(names));
+  return unique.flatMap((names) => {
+    if (localOnes.includes(JSON.stringify(names))) return [];
+    const fields = names.map(parseField);
+    const named = fields.filter(({ path: [name] }) => !keepsOthers || Object.hasOwn(written, name));
+    const values = named.map((field) => valueIn(written, field, toStorable));
+    if (named.length === 0 || !values.every(isPresent)) return [];
+    const listAt = fields.findIndex(({ isList }) => isList);
+    const elements = elementsOf(values[listAt]);
+    if (named.length < fields.length || elements.length > MAX_CLAIMED) return [claimOf(WRITES, collection, names)];
+    const keys = listAt < 0 ? [values] : elements.map((element) => values.with(listAt, element));
+    // A hash is enough, because equal ones only make a write wait.
+    const claims = keys.map((key) => claimOf(WRITES, collection, hashText(JSON.stringify([names, key]))));
+    return claims.length === 0 ? [] : [claimOf(ADDS, collection, names), ...claims];
+  });
 }
 
 /** Whether a visible document other than `document` has the key in the index of the fields `names`. */
