@@ -72,6 +72,11 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     summary: 'GET requests, compared with a bare server of node:http',
     load: async () => (await import('./http.js')).http,
   },
+  conditions: {
+    summary: 'compare-and-sets in three regions, compared with etcd (needs etcd)',
+    load: async () => (await import('./conditions.js')).conditions,
+    isLong: true,
+  },
   failover: {
     summary: 'writes on the global port, with and without the wait for a majority',
     load: async () => (await import('./failover.js')).failover,

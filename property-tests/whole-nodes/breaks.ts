@@ -1,6 +1,6 @@
 /** Known bugs of whole nodes. The simulator edits them into the sources, to prove that its checks find them. */
 import type { Edit } from './environment/program.js';
-import { AMPLE_BYTES, CREDIT, LONE, type Plan } from './plan.js';
+import { AMPLE_BYTES, CREDIT, LONE, type Plan, WINNERS } from './plan.js';
 
 interface NodeBreak {
   readonly bug: string;
@@ -26,6 +26,16 @@ const CALLS: Partial<Plan> = {
   workloads: ['calls'],
 };
 const LIVES: Partial<Plan> = { severity: 'any', partitions: 1, nodes: 2, faults: ['isolation'], workloads: ['lives'] };
+
+const CONTEST: Partial<Plan> = {
+  ...WINNERS,
+  severity: 'cuts',
+  partitions: 1,
+  regions: ['eu', 'us', 'ap'],
+  nodes: 3,
+  networkMs: 80,
+  faults: ['region cut'],
+};
 
 export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
   'unconfirmed-drop': {
@@ -259,6 +269,24 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     check: 'oversold',
     plan: { ...CREDIT, severity: 'crashes', partitions: 1, fsync: '1s', faults: ['reboot', 'snapshot'] },
     edits: [['store/writes/escrow/witnesses.ts', 'recorded === hash ? since : []', 'since']],
+  },
+  'overlapping-grants': {
+    bug: 'the decider grants a write while an earlier one to the same key is open',
+    check: 'winner',
+    plan: CONTEST,
+    edits: [['sync/decisions/decider.ts', 'held.blockerOf(claims)', 'undefined']],
+  },
+  'minority-decides': {
+    bug: 'one voter of three is a majority',
+    check: 'winner',
+    plan: CONTEST,
+    edits: [['sync/decisions/consensus.ts', '2 * nodes.filter(counts).length', '4 * nodes.filter(counts).length']],
+  },
+  'abandoned-grant': {
+    bug: 'the decider gives the write of a lost node up, instead of executing it',
+    check: 'winner',
+    plan: CONTEST,
+    edits: [['sync/decisions/decider.ts', 'host.takeOver(redo, until)', 'true']],
   },
   'update-persists': {
     bug: 'an update removes the expiry of a document',

@@ -64,7 +64,7 @@ const MAX_BACKOFF_MS = 2_000;
 const SILENCE_MS = 7_500;
 
 /** How a write ends if its node, or one that it waits for, is out of reach. */
-const INTERRUPTIONS = ['TIMEOUT', 'DISCONNECTED', 'NOT_READY', 'SHUTTING_DOWN'];
+const INTERRUPTIONS = ['TIMEOUT', 'DISCONNECTED', 'NOT_READY', 'SHUTTING_DOWN', 'NO_DECIDER', 'OUTCOME_UNKNOWN'];
 
 export type Outcome = 'done' | 'refused' | 'unknown';
 

@@ -89,6 +89,8 @@ export const CREDIT: Partial<Plan> = {
   hasLargePartition: false,
 };
 
+export const WINNERS: Partial<Plan> = { workloads: ['winners'], roomBytes: AMPLE_BYTES, hasLargePartition: false };
+
 /** @param fixed settings that the seed does not draw */
 export function drawPlan(random: Random, fixed: Partial<Plan>): Plan {
   const isFree = fixed.workloads === undefined;

@@ -164,7 +164,7 @@ it('an upgrade keeps the secret of the cluster', async () => {
   await helm('install', 'merganser', CHART, '--namespace', 'shop');
   const before = await secret();
   expect(Buffer.from(before, 'base64').toString()).toMatch(/^mgs_\w{43}$/);
-  await helm('upgrade', 'merganser', CHART, '--namespace', 'shop', '--set', 'replicas=3');
+  await helm('upgrade', 'merganser', CHART, '--namespace', 'shop', '--set', 'replicas=4');
   expect(await secret()).toBe(before);
 });
 
@@ -209,7 +209,7 @@ it('optional parts are accepted as well, and misspelt values are refused', async
 
 it('upgrades keep the names of nodes that are called like their pods', async () => {
   await helm('install', 'early', CHART, '--namespace', 'shop', '--set', 'settings.node=$(POD_NAME)');
-  await helm('upgrade', 'early', CHART, '--namespace', 'shop', '--set', 'replicas=3');
+  await helm('upgrade', 'early', CHART, '--namespace', 'shop', '--set', 'replicas=4');
   expect(readSettings({}, await environmentOf('early-merganser')).node.node).toBe('early-merganser-0');
 });
 

@@ -40,6 +40,8 @@ const EDITS_REGISTER =
   /register'\)\.increment|registers\/.*increment|(INCRBY|INCRBYFLOAT|APPEND) \w+\.register|KEEPTTL/;
 const SETS_DOCUMENT = /collection\([^)]*\)\.set|PUT \/v1\/collections/;
 const UPDATES_DOCUMENT = /\)\.update\(|PATCH/;
+const UNAWAITED_DEBIT = /^(?!await).*decrement/;
+const DEPOSIT_WITH_EXPIRY = /bounded\([^)]*\)\.increment\(\d+, \{.*(ttl|expireAt)/;
 const INCREMENTS = /increment|INCRBY/;
 /** Only programs that give different writes the same id have ids of one letter. */
 const SHARES_AN_ID = /id: '\w'|MG\.ONCE \w;/;
@@ -113,9 +115,25 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     issue: 'BP',
     corrects: 'a deposit with an expiry overtook a debit that was not covered',
     what: 'refusal',
-    needs: [/^(?!await).*decrement/, /bounded\([^)]*\)\.increment\(\d+, \{.*(ttl|expireAt)/],
+    needs: [UNAWAITED_DEBIT, DEPOSIT_WITH_EXPIRY],
     before: /^accepted$/,
     now: /^INSUFFICIENT_RIGHTS$/,
+  },
+  {
+    issue: 'BP',
+    corrects: 'the same, where the program does not get the refusal',
+    what: 'value',
+    needs: [UNAWAITED_DEBIT, DEPOSIT_WITH_EXPIRY, /cut/],
+    before: /^bounded /,
+    now: /^bounded /,
+  },
+  {
+    issue: 'BP',
+    corrects: 'the expiry of a debit replaced that of a later deposit',
+    what: 'expiry',
+    needs: [/^(?!await).*decrement.*(ttl|expireAt)/, DEPOSIT_WITH_EXPIRY],
+    before: TIMED,
+    now: TIMED,
   },
   {
     issue: 'BR',
@@ -124,6 +142,22 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     needs: [/delete|DEL|SET/],
     before: /^accepted$/,
     now: /^MEMBER_DOWN$/,
+  },
+  {
+    issue: 'BR',
+    corrects: 'the same, inside MULTI',
+    what: 'refusal',
+    needs: [/MULTI;.* DEL \w+\.bounded/, /cut|kill/],
+    before: /^accepted$/,
+    now: /^EXECABORT$/,
+  },
+  {
+    issue: 'BR',
+    corrects: 'the same, where the answer to the deletion is lost',
+    what: 'value',
+    needs: [/^(?!await).*(\.bounded', LIMITS\)\.delete|delete\('\w+\.bounded)/, /loseAnswers/, /cut|kill/],
+    before: ABSENT,
+    now: /^bounded /,
   },
   {
     issue: 'BR',
@@ -178,7 +212,7 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     issue: 'BS',
     corrects: 'a resent or redelivered write counted twice in a list, a stream or a sketch',
     what: 'value',
-    needs: [/(list|stream|quantiles|top)\(|PUSH|XADD|lists\//, /loseAnswers|id: |MG\.ONCE/],
+    needs: [/(list|stream|quantiles|top)\(|PUSH|XADD|lists\//, /loseAnswers|id: |MG\.ONCE|^(?!await).*durable/],
     before: /^(list|stream|quantiles|top) /,
     now: /^(list|stream|quantiles|top) |^absent$/,
   },

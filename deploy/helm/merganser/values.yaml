@@ -1,8 +1,9 @@
 # The region of this release. Clients that ask for copies in other regions count regions, not pods.
 region: local
 
-# With two or more pods, one can be restarted without an interruption for clients.
-replicas: 2
+# With two or more pods, one can be restarted without an interruption for clients. With three, conditions also go on
+# after a crash.
+replicas: 3
 
 # With 1, each pod has all data. With more, such as 64, the pods share it (docs/operate/partitions.md); run `merganser leave` in
 # the last pod before you lower `replicas`. The number is the same in all regions. With volumes, you can multiply it later:

@@ -19,6 +19,7 @@ import { sellable } from './sellable.js';
 import { service } from './service.js';
 import { stock } from './stock.js';
 import { totals } from './totals.js';
+import { winners } from './winners.js';
 import type { Workload } from './workload.js';
 
 const WORKLOADS: Readonly<Record<string, Workload>> = {
@@ -41,7 +42,7 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
 };
 
 /** These run only if a plan names them, because they need its regions and faults. */
-const AIMED: Readonly<Record<string, Workload>> = { credit, deadAgents, deletions, invoices, freshInvoices };
+const AIMED: Readonly<Record<string, Workload>> = { credit, deadAgents, deletions, invoices, freshInvoices, winners };
 
 /** Each seed omits some, which makes it cheaper and leaves nodes idle at other moments. */
 export function chooseWorkloads(world: World): Workload[] {
