@@ -6,14 +6,17 @@ import { type Bounds, enumerate } from './model.js';
 const THREE: Bounds = {
   nodes: ['a', 'b', 'c'],
   voters: ['a', 'b', 'c'],
-  origins: ['a', 'c'],
+  origins: ['c', 'a'],
   elections: 0,
   reboots: 0,
   takeovers: 0,
+  timeouts: 0,
 };
+const LATE: Bounds = { ...THREE, origins: ['c', 'b'], elections: 1, takeovers: 1, timeouts: 1 };
 const CASES: Record<string, Bounds> = {
   'an election': { ...THREE, elections: 1 },
-  'a takeover and a reboot': { ...THREE, takeovers: 1, reboots: 1 },
+  'a takeover and a timeout': { ...THREE, takeovers: 1, timeouts: 1 },
+  'a reboot': { ...THREE, reboots: 1 },
   'a handover between two servers': {
     ...THREE,
     nodes: ['a', 'c'],
@@ -24,7 +27,13 @@ const CASES: Record<string, Bounds> = {
     takeovers: 1,
   },
   'a change from one voter to three': { ...THREE, voters: ['a'], wanted: ['a', 'b', 'c'], elections: extent(0, 1) },
-  ...extent({}, { 'an election and a reboot': { ...THREE, elections: 1, reboots: 1 } }),
+  ...extent(
+    {},
+    {
+      'an election and a reboot': { ...THREE, elections: 1, reboots: 1 },
+      'an election, a takeover and a timeout': LATE,
+    },
+  ),
 };
 
 it.each(Object.entries(CASES))('one write wins beside %s', (_, bounds) => {
@@ -36,7 +45,8 @@ it.each(Object.entries(CASES))('one write wins beside %s', (_, bounds) => {
 it.each<Bounds>([
   { ...THREE, elections: 1, bug: 'unchosen grant' },
   { ...THREE, elections: 1, bug: 'forgotten grants' },
-  { ...THREE, nodes: ['a', 'c'], voters: ['a'], elections: 1, reboots: 1, bug: 'unsaved vote' },
+  { ...THREE, nodes: ['a', 'c'], voters: ['a'], elections: 1, reboots: 1, takeovers: 1, bug: 'unsaved vote' },
+  { ...LATE, bug: 'withdrawn request' },
 ])('finds the bug "$bug"', (bounds) => {
   expect(enumerate(bounds).failure).toMatch(/stands/);
 });

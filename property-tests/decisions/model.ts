@@ -16,10 +16,11 @@ export interface Bounds {
   readonly elections: number;
   readonly reboots: number;
   readonly takeovers: number;
-  readonly bug?: 'unsaved vote' | 'unchosen grant' | 'forgotten grants';
+  readonly timeouts: number;
+  readonly bug?: 'unsaved vote' | 'unchosen grant' | 'forgotten grants' | 'withdrawn request';
 }
 
-/** What a node has. A request is 1 while it exists, and 2 once it is deleted. */
+/** What a node has. A request is 1 while it is open, 2 once its origin has given up, and 3 once it is deleted. */
 interface Knowledge {
   term: Term;
   board?: Board<Entry> | undefined;
@@ -32,7 +33,7 @@ interface State {
   has: Record<string, Knowledge>;
   disks: Record<string, Knowledge>;
   incarnations: Record<string, number>;
-  left: { elections: number; reboots: number; takeovers: number };
+  left: { elections: number; reboots: number; takeovers: number; timeouts: number };
   /** What has ever happened to each request. */
   executed: Record<string, boolean>;
   refused: Record<string, boolean>;
@@ -92,11 +93,12 @@ function step(state: State, node: string, bounds: Bounds, isOverdue: boolean) {
   };
   vote();
   const entry = has.board?.entries.find(({ id }) => id === node);
+  const isOwn = has.requests[node]! < 3 && state.incarnations[node] === 0;
   const isChosen = entry !== undefined && (entry.since <= consensus.chosenSeq || bounds.bug === 'unchosen grant');
-  if (isChosen && has.requests[node] === 1 && state.incarnations[node] === 0 && entry.state !== 'taken') {
+  if (isChosen && isOwn && entry.state !== 'taken' && (entry.state !== 'granted' || has.requests[node] === 1)) {
     if (entry.state === 'granted') execute(node);
     state.refused[node] = entry.state === 'closed';
-    has.requests[node] = 2;
+    has.requests[node] = 3;
   }
   const board = consensus.ownBoard;
   if (board === undefined) return;
@@ -107,10 +109,17 @@ function step(state: State, node: string, bounds: Bounds, isOverdue: boolean) {
     isOverdue: (_id, granted) => isOverdue && granted !== undefined,
     takeOver: execute,
     hasDuplicates: () => false,
-    deleteRequest: (id) => void (has.requests[id] = 2),
+    deleteRequest: (id) => void (has.requests[id] = 3),
   });
-  const open = bounds.origins.filter((id) => has.requests[id] === 1);
-  const requestOf = (id: string): Request<string> => ({ node: id, incarnation: 0, at: 0, claims: ['wkey'], redo: id });
+  const open = bounds.origins.filter((id) => [1, 2].includes(has.requests[id]!));
+  const requestOf = (id: string): Request<string> => ({
+    node: id,
+    incarnation: 0,
+    at: 0,
+    claims: ['wkey'],
+    redo: id,
+    ...(has.requests[id] === 2 && { isEnded: true }),
+  });
   const next = decider.decide(
     board.entries,
     new Map(open.map((id) => [id, requestOf(id)])),
@@ -139,6 +148,9 @@ function* successorsOf(state: State, bounds: Bounds): Generator<[string, State]>
       yield [`${node} stands`, after((next) => consensusOf(next, node, bounds).stand(), 'elections')];
     if (left.takeovers > 0 && state.has[node]!.term.node === node)
       yield [`${node} takes over`, after(() => undefined, 'takeovers')];
+    const giveUp = (next: State) => void (next.has[node]!.requests[node] = bounds.bug === 'withdrawn request' ? 3 : 2);
+    if (left.timeouts > 0 && state.has[node]!.requests[node] === 1)
+      yield [`${node} gives up`, after(giveUp, 'timeouts')];
     const reboot = (next: State) => {
       next.has[node] = copyOf(state.disks[node]!);
       next.incarnations = { ...state.incarnations, [node]: state.incarnations[node]! + 1 };
@@ -147,7 +159,7 @@ function* successorsOf(state: State, bounds: Bounds): Generator<[string, State]>
   }
 }
 
-function firstState({ nodes, voters, origins, elections, reboots, takeovers }: Bounds): State {
+function firstState({ nodes, voters, origins, elections, reboots, takeovers, timeouts }: Bounds): State {
   const term = { epoch: 1, first: { voters }, n: 0, node: voters[0]!, incarnation: 0 };
   const board = { term, seq: 1, config: { voters }, configSince: 1, entries: [] };
   const knowledgeOf = (node: string): Knowledge => ({
@@ -159,7 +171,7 @@ function firstState({ nodes, voters, origins, elections, reboots, takeovers }: B
   });
   const never = byId(origins, () => false);
   const incarnations = byId(nodes, () => 0);
-  const left = { elections, reboots, takeovers };
+  const left = { elections, reboots, takeovers, timeouts };
   return {
     has: byId(nodes, knowledgeOf),
     disks: byId(nodes, knowledgeOf),

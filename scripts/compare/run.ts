@@ -49,7 +49,7 @@ export async function run(build: Build, { regions, steps, end }: Program): Promi
   setDate(1e12 + 1000 * runs++);
   const world = await within(ANSWER_MS, 'the start', World.start(build, regions));
   const play = async (): Promise<Map<string, string>> => {
-    await takeSteps(world, steps, notes);
+    await takeSteps(world, steps.map(withLocalTakes(world)), notes);
     moveDate(world, end);
     await world.heal();
     await world.restart();
@@ -64,6 +64,12 @@ export async function run(build: Build, { regions, steps, end }: Program): Promi
   } finally {
     await within(ANSWER_MS, 'closing', world.close());
   }
+}
+
+/** The upgrade step of a program that takes from a counter in a network partition, for builds that decide takes. */
+function withLocalTakes({ cluster }: World): (step: Step) => Step {
+  const decides = cluster.node(cluster.running[0]!).status().decisions !== undefined;
+  return (step) => (decides ? { ...step, code: step.code.replace('.take()', '.take({ local: true })') } : step);
 }
 
 async function takeSteps(world: World, steps: readonly Step[], { refusals, stages }: Notes): Promise<void> {

@@ -26,7 +26,9 @@ import type { Session } from './session.js';
 import { STORE_TARGET, type Target } from './target.js';
 
 type Sink = Pick<Session, 'read' | 'write' | 'durable' | 'longWrites'> &
-  Partial<Pick<Session, 'user' | 'limits' | 'queuedCount' | 'isConnected'>> & { heldWrites?: HeldWrites };
+  Partial<Pick<Session, 'user' | 'limits' | 'queuedCount' | 'isConnected' | 'hasParkedWrites'>> & {
+    heldWrites?: HeldWrites;
+  };
 
 /**
  * A key, an element or an expiry that a write concerns, and whether it commutes there with other additions. An addition
@@ -224,7 +226,8 @@ export class HeldWrites {
       const [read] = await Promise.allSettled([this.#sink.read(STORE_TARGET, operationOf(Op.store.ttl, [key]), {})]);
       // A refusal in the same message needs some microtasks to get here.
       await pause(0);
-      if (!isAnswered && (read.status === 'fulfilled' || read.reason?.code === 'NOT_ALLOWED')) this.#end(turn);
+      if (isAnswered || this.#sink.hasParkedWrites === true) return;
+      if (read.status === 'fulfilled' || read.reason?.code === 'NOT_ALLOWED') this.#end(turn);
     };
     if (turn.followers.length > 0) void probe();
     else turn.onFollower = () => void probe();

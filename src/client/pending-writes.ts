@@ -22,7 +22,7 @@
 import { type MerganserError, type ErrorCode } from '../base/error.js';
 import { IN_PAGE } from '../base/in-page.js';
 import { errorOf, type Welcome, WRITES_AWAITING_DISK } from '../protocol/answer.js';
-import { isShare, Op, DUPLICATE } from '../protocol/methods.js';
+import { isShare, Op, DUPLICATE, PARKED } from '../protocol/methods.js';
 import type { Operation } from '../protocol/operands.js';
 import { ON_DISK } from '../protocol/request.js';
 import { type Call, PendingCalls, REFUSED_REPETITIONS } from './pending.js';
@@ -42,6 +42,8 @@ export class PendingWrites extends PendingCalls {
    */
   executedUpTo = 0;
   highestAnswered = 0;
+  /** The writes that the node has not executed although it confirms later ones, in ascending order. */
+  readonly #parked = new Set<number>();
   /** Whether any of the records below has received a write. */
   #hasRecords = false;
 
@@ -61,6 +63,15 @@ export class PendingWrites extends PendingCalls {
 
   get records(): (ReplayState | undefined)[] {
     return [this.shareRecord, this.#policyRecord, this.#sumRecord];
+  }
+
+  /** The first unanswered write that waits for a decision. The node must keep its outcome. */
+  get firstParked(): number | undefined {
+    for (const id of this.#parked) {
+      if (this.get(id) !== undefined) return id;
+      this.#parked.delete(id);
+    }
+    return undefined;
   }
 
   /** Numbers and stores a new write to the key `target`, and queues it in the record that it affects, if any. */
@@ -127,6 +138,7 @@ export class PendingWrites extends PendingCalls {
 
   /** Rejects a write with the node's error. */
   writeFailed(id: number, code: string, message: string): void {
+    if (code === PARKED) return void this.#parked.add(id);
     if (code === DUPLICATE) {
       const skipped = this.get(id);
       if (skipped !== undefined) skipped.result = DUPLICATE;

@@ -68,7 +68,7 @@ describe('a write that the client repeats at another node', () => {
 
   it('stays if the first node has refused it', async () => {
     const { us, eu, link, synchronised } = await moved(
-      (db) => [db.transaction((tx) => void book(tx), { if: { lock: '0' } })],
+      (db) => [db.transaction((tx) => void book(tx), { if: { lock: '0' }, local: true })],
       async (regions) => {
         regions.link.cut();
         regions.us.store.register('lock').set(1);

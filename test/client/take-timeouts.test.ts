@@ -20,7 +20,7 @@ it('each of many takes that wait in vain for another region has its amount in th
   const takes = amounts.map((n) =>
     db
       .counter(`unbilled/${n}`)
-      .take({ timeout: 50 })
+      .take({ timeout: 50, local: true })
       .catch(({ code, result }) => [code, result]),
   );
   expect(await Promise.all(takes)).toEqual(amounts.map((n) => ['TIMEOUT', n]));
@@ -49,7 +49,7 @@ it('over HTTP, the amount is in the problem document', async () => {
   const [us, eu] = await aCluster('us', 'eu');
   us.store.counter('unbilled').increment(1234);
   await eu.close();
-  const answer = httpTo(urlOf(us))('POST /v1/counters/unbilled?durable=1', '{"take": true}');
+  const answer = httpTo(urlOf(us))('POST /v1/counters/unbilled?durable=1&local', '{"take": true}');
   await expect.poll(() => us.store.counter('unbilled').value()).toBe(0);
   await us.close();
   expect((await answer).json).toMatchObject({ code: 'TIMEOUT', result: 1234 });
@@ -77,10 +77,10 @@ it('a take that the next node lacks gives its amount only there', async () => {
   const spare = await Wire.to(urlOf(eu));
   spare.refusing = true;
   const unbilled = (await aClient([wire.url, spare.url])).counter('unbilled');
-  const failure = unbilled.take({ durable: 1 }).catch(({ code, result }) => [code, result]);
+  const failure = unbilled.take({ durable: 1, local: true }).catch(({ code, result }) => [code, result]);
   await expect.poll(() => unbilled.value()).toBe(0);
   wire.refusing = true;
   spare.refusing = false;
   wire.cut();
-  expect([await failure, await unbilled.take()]).toEqual([['DISCONNECTED', undefined], 1234]);
+  expect([await failure, await unbilled.take({ local: true })]).toEqual([['DISCONNECTED', undefined], 1234]);
 });

@@ -28,7 +28,12 @@ export function aService(timers: Timers, options: Partial<ServiceOptions> = {}):
       isOnDisk: undefined,
       requestSync: () => undefined,
     }),
-    decisions: { areNeeded: false, isPaused: false, run: () => Promise.reject(new Error('no cluster')) },
+    decisions: {
+      areNeeded: false,
+      isPaused: false,
+      openWritesOf: () => [],
+      run: () => Promise.reject(new Error('no cluster')),
+    },
     waits: {
       waitForToken: () => Promise.resolve(),
       fresh: () => Promise.resolve({ unreachable: [] }),

@@ -147,7 +147,7 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     issue: 'BR',
     corrects: 'the same, inside MULTI',
     what: 'refusal',
-    needs: [/MULTI;.* DEL \w+\.bounded/, /cut|kill/],
+    needs: [/MULTI;.* DEL \w+\.bounded/],
     before: /^accepted$/,
     now: /^EXECABORT$/,
   },

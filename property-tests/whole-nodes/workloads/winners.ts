@@ -21,6 +21,16 @@ interface Attempt {
   outcome: Outcome;
 }
 
+/** Most clients know one node, which may have left for good. */
+async function outcomeAt(world: World, what: string, write: Promise<unknown>): Promise<Outcome> {
+  const error = await write.then(
+    () => undefined,
+    (reason: unknown) => reason,
+  );
+  if (!hasCode(error) || !error.message.includes('no node could be reached')) return outcomeOf(world, what, write);
+  return error.mayBeDone ? 'unknown' : 'refused';
+}
+
 class Contest {
   readonly #world: World;
   readonly #attempts: Attempt[] = [];
@@ -94,7 +104,7 @@ class Contest {
         hasLost = true;
         isDoubtful ||= error.mayBeDone;
       });
-      const outcome = await outcomeOf(world, id, sent);
+      const outcome = await outcomeAt(world, id, sent);
       if (hasLost) onLoss();
       if (outcome === 'done' && !hasLost) return 'done';
       isDoubtful ||= outcome === 'unknown';
@@ -174,9 +184,9 @@ class Contest {
   readonly #collect = async (db: Database): Promise<void> => {
     const [world, id] = [this.#world, `deposit-${++this.#count}`];
     const deposit = db.transaction((tx) => void [tx.set(BOOKED).add(id), tx.counter(DUE).increment()], { id });
-    await outcomeOf(world, id, deposit);
+    await outcomeAt(world, id, deposit);
     const take = db.counter(DUE).take();
-    const outcome = await outcomeOf(world, `take after ${id}`, take);
+    const outcome = await outcomeAt(world, `take after ${id}`, take);
     if (outcome === 'done') this.#takes.sum += await take;
     if (outcome === 'unknown') this.#takes.doubtful++;
   };

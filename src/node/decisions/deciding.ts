@@ -50,16 +50,28 @@ export class Deciding<Redo> implements DeciderHost<Redo> {
     );
   }
 
-  stateOf({ node, incarnation }: Request<Redo>): ReturnType<DeciderHost<Redo>['stateOf']> {
+  stateOf({ node, incarnation, isEnded }: Request<Redo>): ReturnType<DeciderHost<Redo>['stateOf']> {
     const { electorate, engine, replicator } = this.#parts;
     const { actors, cluster, vv } = engine.replica;
     const { members, own, table } = replicator.membership;
     if (incarnation > actors.nodes.endedUpTo(node))
       return table.get(node)?.incarnation === incarnation && electorate.isUp(node) ? 'running' : 'lost';
-    if (cluster.isFinal(node, incarnation)) return 'final';
+    if (isEnded === true || cluster.isFinal(node, incarnation)) return 'final';
     const successor = members.get(node);
     const hasReturned = successor?.wasConnected === true && successor.incarnation > incarnation;
     return node === own.node || (hasReturned && vv.covers(successor.brought)) ? 'replaced' : 'lost';
+  }
+
+  /** Marks the requests of processes whose writes this node has for certain. The decider may lack the links to tell. */
+  endOrphans(): void {
+    const { engine, records } = this.#parts;
+    const { actors, cluster } = engine.replica;
+    for (const [id, request] of records.requests) {
+      const { node, incarnation, isEnded = false } = request;
+      if (isEnded || incarnation > actors.nodes.endedUpTo(node)) continue;
+      if (cluster.isFinal(node, incarnation)) records.writeRequest(id, { ...request, isEnded: true });
+      else if (cluster.isLinkedToAll()) cluster.requestFinality();
+    }
   }
 
   check(redo: Redo): Refusal | 'later' | undefined {

@@ -11,6 +11,7 @@
  * duplicate.
  * Cost: nothing until the first decision, and nothing while no request is open and the members stay as they are.
  */
+import type { Claim } from '../../base/claims.js';
 import { MerganserError } from '../../base/error.js';
 import { DECISIONS } from '../../base/protocol-version.js';
 import { areSameVoters, type Config, Consensus, isQuorum, votersOf } from '../../sync/decisions/consensus.js';
@@ -20,8 +21,15 @@ import type { DecisionsStatus } from '../cluster/status.js';
 import type { Waits } from '../cluster/waits.js';
 import type { NodeLog } from '../runtime/log.js';
 import { Deciding, type Redoer } from './deciding.js';
-import { Electorate, type ElectorateHost } from './electorate.js';
-import { type DecidedWrite, type Obstacle, Requester, type TAKEN_OVER } from './requester.js';
+import { Electorate, type ElectorateHost, nameOfProcess } from './electorate.js';
+import {
+  type DecidedWrite,
+  DECISION_MS,
+  hashOfClient,
+  type Obstacle,
+  Requester,
+  type TAKEN_OVER,
+} from './requester.js';
 import { StoredRecords } from './stored-records.js';
 
 /** Each candidate waits this long for the one before it. */
@@ -30,8 +38,8 @@ const TURN_MS = 500;
 const STALLED_MS = 6000;
 /** How long an ending node waits for its open writes, and for its successor. */
 const FINISH_MS = 3000;
-/** The clients of an ending node have been sent away by then, unless it has decided to stay. */
-const PAUSE_MS = 10_000;
+/** Voters that are up may still be unable to vote, for example without a working disk. */
+const SILENT_MS = 15_000;
 const FAILOVER_MS = 10_000;
 
 export interface DecisionsHost extends ElectorateHost {
@@ -39,6 +47,11 @@ export interface DecisionsHost extends ElectorateHost {
   readonly waits: Waits;
   /** Begins to sync the data folder. Returns a test whether it has all that the store has now. */
   save(): () => boolean;
+}
+
+export interface OpenWrite {
+  readonly claims: readonly Claim[];
+  readonly whenOver: (signal: AbortSignal) => Promise<void>;
 }
 
 export class Decisions<Redo> {
@@ -49,10 +62,12 @@ export class Decisions<Redo> {
   readonly #requester: Requester<Redo>;
   readonly #deciding: Deciding<Redo>;
   readonly #decider: Decider<Redo>;
-  #ownConsensus: Consensus<Entry> | undefined;
+  #own: { readonly incarnation: number; readonly consensus: Consensus<Entry> } | undefined;
   /** What this node has seen of the election and the board while work has waited, and since when. */
   #standstill: { readonly state: string; readonly since: number } | undefined;
-  #pausedUntil = 0;
+  /** The last chosen board while a request has waited, and since when. */
+  #chosen: { readonly board: string; readonly since: number } | undefined;
+  #hasFinished = false;
   /** The member table at the last step, if that has left nothing to do. */
   #idleAt: number | undefined;
 
@@ -68,11 +83,12 @@ export class Decisions<Redo> {
     engine.decisionGuard.isNeeded = () => this.areNeeded;
   }
 
-  /** The incarnation can rise until the node has joined. */
+  /** The incarnation of a process can rise. */
   get #consensus(): Consensus<Entry> {
     const { node, incarnation } = this.#host.engine.replica;
-    if (!this.#hasJoined) return new Consensus(this.#records, node, incarnation);
-    return (this.#ownConsensus ??= new Consensus(this.#records, node, incarnation));
+    if (this.#own?.incarnation !== incarnation)
+      this.#own = { incarnation, consensus: new Consensus(this.#records, node, incarnation) };
+    return this.#own.consensus;
   }
 
   /** A write before that would keep a restarted node from continuing its actor. */
@@ -89,7 +105,8 @@ export class Decisions<Redo> {
 
   /** Whether the node is about to send its clients away, so that a new write should wait and go to another node. */
   get isPaused(): boolean {
-    return this.#host.driver.now() < this.#pausedUntil;
+    const { announced } = this.#host.replicator.membership.own;
+    return (this.#hasFinished &&= announced !== 'alive');
   }
 
   /** Whether a write of any node waits for this one. */
@@ -105,10 +122,29 @@ export class Decisions<Redo> {
   run<T>(write: DecidedWrite<Redo, T>): Promise<T | typeof TAKEN_OVER> {
     const { driver, engine } = this.#host;
     engine.checkWritable();
+    if (this.isPaused) throw new MerganserError('SHUTTING_DOWN', 'the node is stopping');
     const outcome = this.#requester.add(write, driver.now());
     this.#idleAt = undefined;
     driver.notifySoon();
     return outcome;
+  }
+
+  /** The requests of a session that another connection has left open. */
+  openWritesOf(session: string): OpenWrite[] {
+    if (this.#records.isEmpty) return [];
+    const client = hashOfClient(session);
+    const isOpen = (id: string): boolean => {
+      const state = this.#consensus.board?.entries.find((entry) => entry.id === id)?.state;
+      return this.#records.requests.has(id) && state !== 'closed' && state !== 'done';
+    };
+    // Without a majority, the outcome may stay open for long, and plain writes must go on.
+    const whenOver = (id: string, signal: AbortSignal): Promise<void> =>
+      this.#host.waits
+        .waitUntil(() => signal.aborted || !isOpen(id) || this.#obstacle() !== undefined, DECISION_MS)
+        .catch(() => undefined);
+    return [...this.#records.requests]
+      .filter(([id, request]) => request.client === client && request.redo !== undefined && isOpen(id))
+      .map(([id, { claims }]) => ({ claims, whenOver: (signal) => whenOver(id, signal) }));
   }
 
   /** Called at the end of each step of the driver. */
@@ -120,7 +156,12 @@ export class Decisions<Redo> {
     if (!requester.isBusy && (records.isEmpty || (this.#idleAt === hash && !records.hasChanged))) return;
     if (engine.isFenced) return this.stop();
     // Half a frame could show a vote without the board that its voter had.
-    if (!this.#hasJoined || engine.replica.overlay !== undefined) return;
+    if (!this.#hasJoined || engine.replica.overlay !== undefined)
+      return requester.step(
+        [],
+        { cause: 'this node is still receiving the data of its cluster', isCertain: false },
+        now,
+      );
     const { dot } = engine;
     const consensus = this.#consensus;
     const obstacle = requester.isBusy ? this.#obstacle() : undefined;
@@ -128,6 +169,7 @@ export class Decisions<Redo> {
     this.#vote();
     const { chosenSeq, board } = consensus;
     requester.step(board?.entries.filter(({ since }) => since <= chosenSeq) ?? [], obstacle, now);
+    this.#deciding.endOrphans();
     const hasWork = this.#campaign(now);
     this.#decide(now);
     this.#vote();
@@ -145,10 +187,10 @@ export class Decisions<Redo> {
 
   /** Call it before clients are sent away. Finishes their writes, and lets the others go on without this node. */
   async finish(): Promise<void> {
-    const { driver, engine, waits } = this.#host;
+    const { engine, waits } = this.#host;
     const electorate = this.#electorate;
     const { node } = engine.replica;
-    this.#pausedUntil = driver.now() + PAUSE_MS;
+    this.#hasFinished = true;
     const isNeeded = (): boolean => {
       const { config } = this.#consensus;
       if (config === undefined || isQuorum(config, (one) => one !== node)) return false;
@@ -158,6 +200,8 @@ export class Decisions<Redo> {
       );
     };
     await waits.waitUntil(() => engine.isFenced || (!this.#requester.isBusy && !isNeeded()), FINISH_MS);
+    // A request that outlasted this process could keep its keys from the others.
+    this.stop();
   }
 
   /**
@@ -198,8 +242,12 @@ export class Decisions<Redo> {
     const { config: stored } = this.#consensus;
     const config = stored === undefined || electorate.mustReplace(stored) ? electorate.firstConfig() : stored;
     const { node: own } = this.#host.engine.replica;
-    const counts = (node: string): boolean => isUp(node) && (node !== own || electorate.mayVote);
-    if (config !== undefined && isQuorum(config, counts)) return undefined;
+    const counts = (node: string): boolean => isUp(node) && (node !== own || this.#mayVote);
+    if (config !== undefined && isQuorum(config, counts)) {
+      if (this.#host.driver.now() - (this.#chosen?.since ?? Number.POSITIVE_INFINITY) < SILENT_MS) return undefined;
+      const remedy = 'see merganser status at each, and start or evict the servers that are down';
+      return { cause: `most of the voters ${votersOf(config).join(', ')} do not vote: ${remedy}`, isCertain: true };
+    }
     // A node that cannot tell the voters still follows those that others choose.
     if (config === undefined || isQuorum(config, isUp))
       return { cause: electorate.describeDoubt(), isCertain: isAnyDown || electorate.servers().length === 1 };
@@ -210,9 +258,14 @@ export class Decisions<Redo> {
     return { cause: `${cause}${voters.length === 1 ? ', and' : ''} cannot be reached: ${remedy}`, isCertain: true };
   }
 
+  get #mayVote(): boolean {
+    const { newcomers = [] } = this.#consensus.term?.first ?? {};
+    return this.#electorate.mayVote || newcomers.includes(nameOfProcess(this.#host.engine.replica));
+  }
+
   #vote(): void {
     const consensus = this.#consensus;
-    if (this.#electorate.mayVote) consensus.vote();
+    if (this.#mayVote) consensus.vote();
     const wasElected = consensus.ownBoard !== undefined;
     consensus.takeOffice((entry) => ({ ...entry, since: 1 }));
     if (!wasElected && consensus.ownBoard !== undefined) this.#log.info({}, 'this node decides conditions now');
@@ -225,6 +278,8 @@ export class Decisions<Redo> {
     const isNew = stored === undefined || electorate.mustReplace(stored);
     const config = isNew ? electorate.firstConfig() : stored;
     const work = config && this.#workFor(config, isNew);
+    const canVote = config !== undefined && isQuorum(config, (node) => electorate.isUp(node));
+    this.#noteProgress(canVote && work === 'awaited', now);
     if (config === undefined || work === undefined) {
       this.#standstill = undefined;
       return false;
@@ -232,12 +287,19 @@ export class Decisions<Redo> {
     const state = JSON.stringify([term, board?.seq, isNew || this.#isDeciderMissing(config)]);
     if (this.#standstill?.state !== state) this.#standstill = { state, since: now };
     const rank = this.#candidates(config).indexOf(this.#host.engine.replica.node);
-    if (rank < 0 || !electorate.mayVote || !isQuorum(config, (node) => electorate.isUp(node))) return true;
+    if (rank < 0 || !this.#mayVote || !canVote) return true;
     const isMissing = isNew || this.#isDeciderMissing(config);
     if (!isMissing && (work === 'leftover' || consensus.hasOwnTerm)) return true;
     if (now - this.#standstill.since >= rank * TURN_MS + (isMissing ? 0 : STALLED_MS))
       consensus.stand(isNew ? config : undefined);
     return true;
+  }
+
+  #noteProgress(isAwaited: boolean, now: number): void {
+    const { board, chosenSeq } = this.#consensus;
+    const chosen = chosenSeq === 0 ? (this.#chosen?.board ?? '') : JSON.stringify([board?.term, chosenSeq]);
+    if (!isAwaited) this.#chosen = undefined;
+    else if (this.#chosen?.board !== chosen) this.#chosen = { board: chosen, since: now };
   }
 
   /** `awaited` is what a decider does at once. A `leftover` may have to wait for a lost origin, or for new voters. */
@@ -278,11 +340,6 @@ export class Decisions<Redo> {
     this.#deciding.update(entries, now);
     const next = this.#decider.decide(entries, records.requests, seq + 1, chosenSeq);
     if (next.length !== entries.length || next.some((entry, i) => entry !== entries[i])) consensus.publish(next);
-    const mayBeFinal = (state: string): boolean => state === 'replaced' || state === 'lost';
-    const locks = [...records.requests.values()].filter(({ redo }) => redo === undefined);
-    const { cluster } = this.#host.engine.replica;
-    if (cluster.isLinkedToAll() && locks.some((request) => mayBeFinal(this.#deciding.stateOf(request))))
-      cluster.requestFinality();
     consensus.changeVoters(electorate.wantedVoters(config, term.node));
     records.deleteVotes((node) => !electorate.isMember(node) && !votersOf(config).includes(node));
   }

@@ -10,7 +10,12 @@
 import type { Engine } from '../../store/engine.js';
 import { areSameVoters, type Config, isQuorum, votersOf } from '../../sync/decisions/consensus.js';
 import { chooseVoters } from '../../sync/decisions/voters.js';
-import { endsWithApplication, hasLeftOrWasEvicted, type MemberRow } from '../../sync/membership/member-table.js';
+import {
+  endsWithApplication,
+  hasLeftOrWasEvicted,
+  type IncarnationId,
+  type MemberRow,
+} from '../../sync/membership/member-table.js';
 import { isIndirectlyConnected } from '../../sync/membership/member.js';
 import type { Replicator } from '../../sync/replicator.js';
 
@@ -120,7 +125,8 @@ export class Electorate {
     // The other of two servers may have begun to decide alone while this one was stopped.
     if (known.length === 0 || (known.length < 3 && this.#reachedAt === undefined)) return undefined;
     const [voters, next] = [votersAmong(known), votersAmong(this.servers())];
-    return areSameVoters(voters, next) ? { voters } : { voters, next };
+    const newcomers = this.servers().filter(({ node }) => !known.some((one) => one.node === node));
+    return areSameVoters(voters, next) ? { voters } : { voters, next, newcomers: newcomers.map(nameOfProcess) };
   }
 
   /** Whether so many voters have left that the rest must begin an epoch, and this node has all that they have left behind. */
@@ -157,4 +163,8 @@ export class Electorate {
     };
     return this.servers().flatMap(({ node }) => (node === own.node || isReached(node) ? [] : node));
   }
+}
+
+export function nameOfProcess({ node, incarnation }: IncarnationId): string {
+  return `${node}@${incarnation}`;
 }

@@ -8,12 +8,14 @@
 import { onAbort } from '../../base/abort.js';
 import type { Claim } from '../../base/claims.js';
 import { MerganserError } from '../../base/error.js';
+import { hashText } from '../../base/hash.js';
 import type { Engine } from '../../store/engine.js';
 import type { Entry, Request } from '../../sync/decisions/decider.js';
+import { nameOfProcess } from './electorate.js';
 import type { StoredRecords } from './stored-records.js';
 
 /** Long enough for the loss of a decider to be noticed, an election, and a takeover. */
-const DECISION_MS = 20_000;
+export const DECISION_MS = 20_000;
 /** A link that is replaced must not fail a write. */
 const RELINK_MS = 1000;
 /** Every change of the board rewrites the entries of all open requests. */
@@ -27,10 +29,12 @@ export interface DecidedWrite<Redo, T> {
   /** Without it, the write is confirmed only once a majority has its effects. */
   readonly redo?: Redo | undefined;
   /** Whether `execute` could run without a pause now. */
-  readonly isReady?: () => boolean;
+  readonly isReady?: (() => boolean) | undefined;
   /** Checks the conditions again, and makes the write or throws. */
   readonly execute: () => T;
   readonly signal?: AbortSignal | undefined;
+  /** The id of the client's session. */
+  readonly client?: string;
 }
 
 /** Why no decision can be expected. */
@@ -56,6 +60,10 @@ export class Requester<Redo> {
   readonly #records: StoredRecords<Redo>;
   /** By the id of the request, oldest first. */
   readonly #calls = new Map<string, Call<Redo>>();
+  /** The writes that this node has made since the last `#withdraw`. */
+  readonly #executed = new Set<string>();
+  /** The number of stored requests without a call. */
+  #abandoned = 0;
   #count = 0;
   #blockedSince: number | undefined;
 
@@ -64,18 +72,21 @@ export class Requester<Redo> {
     this.#records = records;
   }
 
+  /** Whether a caller waits. */
   get isBusy(): boolean {
     return this.#calls.size > 0;
   }
 
   /** Errors: NO_DECIDER, OUTCOME_UNKNOWN, those of the decider's check and of `execute`, and the signal's reason. */
   add<T>(write: DecidedWrite<Redo, T>, now: number): Promise<T | typeof TAKEN_OVER> {
-    const { node, incarnation } = this.#store.replica;
-    const id = `${node}@${incarnation}/${++this.#count}`;
+    const id = `${nameOfProcess(this.#store.replica)}/${++this.#count}`;
     const { signal } = write;
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
-      const stop = signal && onAbort(signal, () => end({ error: signal.reason }));
+      // A write that this node has made must not look undone.
+      const abort = (): void =>
+        this.#calls.get(id)?.outcome === undefined ? end({ error: signal?.reason }) : undefined;
+      const stop = signal && onAbort(signal, abort);
       const end = (outcome: Outcome): void => {
         this.#calls.delete(id);
         stop?.();
@@ -91,7 +102,7 @@ export class Requester<Redo> {
     this.#blockedSince = obstacle?.isCertain === true ? (this.#blockedSince ?? now) : undefined;
     const isHopeless = now - (this.#blockedSince ?? now) >= RELINK_MS;
     const entries = new Map(chosen.map((entry) => [entry.id, entry]));
-    let open = 0;
+    let open = this.#abandoned;
     for (const [id, call] of this.#calls) {
       const entry = entries.get(id);
       if (entry !== undefined) this.#follow(call, entry);
@@ -101,7 +112,7 @@ export class Requester<Redo> {
       else if (call.request === undefined && obstacle === undefined && open < MAX_OPEN) this.#ask(id, call);
       if (call.request !== undefined) open++;
     }
-    this.#withdraw();
+    if (!this.#store.isFenced) this.#withdraw(entries);
   }
 
   /** Ends all writes, because this node can make none. */
@@ -109,12 +120,20 @@ export class Requester<Redo> {
     for (const call of this.#calls.values())
       if (call.request === undefined) call.end({ error });
       else giveUp(call, error.message);
+    if (!this.#store.isFenced) this.#withdraw(new Map());
   }
 
   #ask(id: string, call: Call<Redo>): void {
     const { node, incarnation, clock } = this.#store.replica;
-    const { claims, redo } = call.write;
-    call.request = { node, incarnation, at: clock.next(), claims, ...(redo !== undefined && { redo }) };
+    const { claims, redo, client } = call.write;
+    call.request = {
+      node,
+      incarnation,
+      at: clock.next(),
+      claims,
+      ...(redo !== undefined && { redo }),
+      ...(client !== undefined && { client: hashOfClient(client) }),
+    };
     this.#records.writeRequest(id, call.request);
   }
 
@@ -129,18 +148,31 @@ export class Requester<Redo> {
     if (state !== 'granted' || request === undefined || call.outcome !== undefined) return;
     if (write.isReady?.() === false || this.#store.replica.clock.next() >= until) return;
     const outcome = (call.outcome = attempt(write.execute));
+    if ('value' in outcome) this.#executed.add(id);
     // A failure is final if nobody can take the write over, and a success if somebody can repeat it.
     if ('error' in outcome === (write.redo === undefined)) return call.end(outcome);
     this.#records.writeRequest(id, { ...request, isEnded: true });
   }
 
   /** Deletes the requests of writes that have ended, in the step of their execution. */
-  #withdraw(): void {
+  #withdraw(chosen: ReadonlyMap<string, Entry>): void {
     const { node, incarnation } = this.#store.replica;
-    for (const [id, request] of this.#records.requests)
-      if (request.node === node && request.incarnation === incarnation && !this.#calls.has(id))
-        this.#records.writeRequest(id, undefined);
+    this.#abandoned = 0;
+    for (const [id, request] of this.#records.requests) {
+      if (request.node !== node || request.incarnation !== incarnation || this.#calls.has(id)) continue;
+      const state = chosen.get(id)?.state;
+      const isOver = request.redo === undefined || this.#executed.has(id) || state === 'closed' || state === 'done';
+      if (!isOver) this.#abandoned++;
+      if (isOver || request.isEnded !== true)
+        this.#records.writeRequest(id, isOver ? undefined : { ...request, isEnded: true });
+    }
+    this.#executed.clear();
   }
+}
+
+/** Whoever knows the id of a session can continue it. */
+export function hashOfClient(session: string): string {
+  return hashText(session).toString(36);
 }
 
 function attempt(execute: () => unknown): Outcome {

@@ -28,7 +28,7 @@ const MAX_REDO_BYTES = 256 << 10;
 /** A transaction, and its `Details` as JSON. */
 export type Redo = readonly [transaction: Uint8Array, details: string];
 
-export type WriteDecisions = Pick<Decisions<Redo>, 'areNeeded' | 'isPaused' | 'run'>;
+export type WriteDecisions = Pick<Decisions<Redo>, 'areNeeded' | 'isPaused' | 'run' | 'openWritesOf'>;
 
 /** The arguments of `Once.rememberResult`, for a reply that a retry must get again. */
 export type KeptReply = readonly [name: HashedName, content: WriteContent, hash: string, reply: unknown];

@@ -17,12 +17,17 @@
 import { assert } from '../../base/assert.js';
 import { compareUtf16 } from '../../base/text-order.js';
 
+/** A disk that has failed must not fill the memory with votes. */
+const MAX_UNSAVED = 16;
+
 export interface Config {
   readonly voters: readonly string[];
   /** Set during a change. */
   readonly next?: readonly string[];
   /** Nodes that vote without counting, to show that they could. */
   readonly invited?: readonly string[];
+  /** In the first config: processes that have joined since the others were last reached, and so have never voted. */
+  readonly newcomers?: readonly string[];
 }
 
 export interface Term {
@@ -147,7 +152,10 @@ export class Consensus<Entry> {
     const seq = this.currentBoard?.seq ?? 0;
     const isAsked = [...votersOf(config), ...(config.invited ?? [])].includes(this.#node);
     if (isAsked && seq > (this.#unsaved.at(-1)?.vote.seq ?? this.#seqOf(this.#node, term)))
-      this.#unsaved.push({ vote: { term, seq }, isSaved: this.#records.save() });
+      this.#unsaved[Math.min(this.#unsaved.length, MAX_UNSAVED)] = {
+        vote: { term, seq },
+        isSaved: this.#records.save(),
+      };
     const saved = this.#unsaved.splice(0, this.#unsaved.findLastIndex(({ isSaved }) => isSaved()) + 1).at(-1);
     if (saved !== undefined) this.#records.writeVote(saved.vote);
   }

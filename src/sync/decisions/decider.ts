@@ -12,6 +12,8 @@
  * A late origin may have executed the write too. Both executions have one name, so one is undone like any duplicate.
  * A request without `redo` cannot be taken over. Its claims stay until its origin returns, or has ended for certain.
  *
+ * An origin that gives up keeps its request until it is closed or done, because an earlier decider may have taken it.
+ *
  * Invariant: no two entries that are granted or taken have conflicting claims.
  */
 import { assert } from '../../base/assert.js';
@@ -26,7 +28,9 @@ export interface Request<Redo> {
   readonly claims: readonly Claim[];
   /** The write itself, for the decider. */
   readonly redo?: Redo;
-  /** The origin has tried the write, and waits for `closed`. With `redo`, the write has failed there. */
+  /** A hash of the client's session. */
+  readonly client?: string;
+  /** The origin will do no more. With `redo`, it has not made the write. */
   readonly isEnded?: true;
 }
 
@@ -134,6 +138,7 @@ export class Decider<Redo> {
     // An earlier decider's grant would be on the board if it had been chosen.
     if (origin === 'replaced' || origin === 'final') host.deleteRequest(id);
     if (origin !== 'running') return undefined;
+    if (request.isEnded === true) return { id, state: 'closed', since };
     const obstacle = held.blockerOf(claims);
     if (obstacle !== undefined && obstacle !== '' && host.isOverdue(id))
       return { id, state: 'closed', since, refusal: ['NO_DECIDER', `${obstacle}; nothing was done`] };

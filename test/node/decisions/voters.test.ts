@@ -5,6 +5,7 @@ import { Requester } from '../../../src/node/decisions/requester.js';
 import { engineOf } from '../../../src/store/engine.js';
 import { chooseVoters } from '../../../src/sync/decisions/voters.js';
 import { run } from '../../cli/run.js';
+import { Wire } from '../../client/wire.js';
 import { freePort } from '../../processes/free-port.js';
 import { aClient, aFolder, aNode, atTheEnd, urlOf } from '../nodes.js';
 import { claim, outcomeOf, regions } from './cluster.js';
@@ -203,4 +204,41 @@ it('conditions stay local while a member is compatible with 0.9, and status says
   cluster.cut('eu');
   await Promise.all([claim(cluster.client('eu'), 'a'), claim(cluster.client('us'), 'a')]);
   expect((await run(['status', '--at', cluster.url('eu')])).out).toContain('conditions are checked at each node alone');
+});
+
+it('a client that has moved deletes the document that the decider writes for its lost node', async () => {
+  const cluster = await regions(ALL);
+  const wire = await Wire.to(cluster.url('ap'));
+  const spare = await Wire.to(cluster.url('eu'));
+  spare.refusing = true;
+  const users = (await aClient([wire.url, spare.url])).collection('users', { unique: ['email'] });
+  await claim(cluster.client('eu'), 'first');
+  await cluster.converged();
+  cutAtGrant(() => cluster.cut('ap'));
+  await users.set('ann', { email: 'a' });
+  [wire.refusing, spare.refusing] = [true, false];
+  wire.cut();
+  await users.delete('ann');
+  await claim(cluster.client('eu'), 'users:ann', 'free');
+});
+
+it('a write that waits is not confirmed by a reconnect, although later ones were', async () => {
+  const cluster = await regions(ALL, { oneWayMs: 300 });
+  const wire = await Wire.to(cluster.url('ap'));
+  const db = await aClient(wire.url);
+  const waiting = outcomeOf(claim(db, 'a'));
+  await db.register('b').set(1);
+  await db.register('b').set(2);
+  wire.cut();
+  expect(await waiting).toBe('OUTCOME_UNKNOWN?');
+});
+
+it('the first decision does not wait for a dead server, although its replacement has joined', async () => {
+  const { one, two } = await twoServers();
+  const three = await aNode({ node: 'eu-3', region: 'eu', join: [urlOf(one)] });
+  await expect.poll(() => [one, two].map((node) => node.status().decisions?.voters.length)).toEqual([3, 3]);
+  await Promise.all([one.fresh(), two.fresh()]);
+  await three.close();
+  await aNode({ node: 'eu-4', region: 'eu', join: [urlOf(one), urlOf(two)], joinMs: 50 });
+  await claim(await aClient(urlOf(two)), 'a');
 });

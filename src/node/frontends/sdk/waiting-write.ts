@@ -9,7 +9,7 @@ import { describeValue } from '../../../base/argument.js';
 import type { Claim } from '../../../base/claims.js';
 import { MerganserError } from '../../../base/error.js';
 import { isSteps, LATER, type Steps, wrapEachStep } from '../../../base/steps.js';
-import { DUPLICATE, Op } from '../../../protocol/methods.js';
+import { DUPLICATE, Op, PARKED } from '../../../protocol/methods.js';
 import type { Operation } from '../../../protocol/operands.js';
 import { awaitsAnotherNode } from '../../../protocol/request.js';
 import { reportsExistence } from '../../../protocol/transaction.js';
@@ -72,6 +72,7 @@ export class WaitingWrite implements ParkedWrite {
     const { session, connection } = this.#host;
     const { number } = this.#write;
     if (!inOrder) {
+      connection.answers.writeFailed(number, PARKED, '');
       session.done = number;
       return session.failures.add(number, 'OUTCOME_UNKNOWN');
     }
@@ -115,9 +116,19 @@ export class WaitingWrite implements ParkedWrite {
       const steps = wrapEachStep(result as Steps<unknown>, (step) => this.#guarded(step));
       return this.#recordResult(await new Turn().run(steps));
     }
+    // The client is about to be sent to another node.
     while (decisions.isPaused && !signal.aborted) await new Promise<void>((resolve) => timers.after(POLL_MS, resolve));
-    const execute = (): void => this.#recordResult(this.#guarded(() => finishAtOnce(this.#write.perform())));
-    if ((await decisions.run({ ...plan, execute, signal })) === TAKEN_OVER) this.#recordResult(undefined);
+    // Without `redo`, the outcome stays unknown until a majority has the write. But its result must be saved with it.
+    const isFinal = plan.redo !== undefined || this.#resume !== undefined;
+    const execute = (): unknown => {
+      const result = this.#guarded(() => finishAtOnce(this.#write.perform()));
+      if (isFinal) this.#recordResult(result);
+      else this.#save();
+      return result;
+    };
+    const { claims, redo, isReady } = plan;
+    const result = await decisions.run({ claims, redo, isReady, execute, signal, client: this.#host.session.id });
+    if (!this.#isRecorded) this.#recordResult(result === TAKEN_OVER ? undefined : result);
   }
 
   #guarded<T>(work: () => T): T {
@@ -140,7 +151,7 @@ export class WaitingWrite implements ParkedWrite {
 
   /** Saves the outcome in the session, in the step of the write, and sends its error. */
   #record(failure: { readonly code: string; readonly message: string } | undefined): void {
-    const { connection, service, session } = this.#host;
+    const { connection, session } = this.#host;
     const { number } = this.#write;
     if (failure !== undefined) connection.answers.writeFailed(number, failure.code, failure.message);
     this.#isRefused = failure !== undefined && failure.code !== DUPLICATE;
@@ -148,7 +159,11 @@ export class WaitingWrite implements ParkedWrite {
     this.#isRecorded = true;
     session.done = Math.max(session.done, number);
     session.failures.replace(number, failure?.code);
-    service.internalErrors.run(() => session.saveProgress());
+    this.#save();
     this.#resume?.();
+  }
+
+  #save(): void {
+    this.#host.service.internalErrors.run(() => this.#host.session.saveProgress());
   }
 }

@@ -328,7 +328,7 @@ describe('data over HTTP', () => {
     expect(shown(await http('POST /v1/transaction', JSON.stringify(move)))).toEqual([
       412,
       'VERSION_CHANGED',
-      'request 2: "b" exists already; nothing was done',
+      '"b" exists already; nothing was done',
     ]);
     expect((await http('GET /v1/counters/moves')).json).toBe(1);
     const wrong = [
@@ -352,7 +352,7 @@ describe('data over HTTP', () => {
     expect(shown(await together({ ...put, body: {} }))).toEqual([
       412,
       'VERSION_CHANGED',
-      'request 1: "cart:1" exists already; nothing was done',
+      '"cart:1" exists already; nothing was done',
     ]);
     const { etag } = (await http('GET /v1/collections/cart/1', undefined, { authorization })).headers;
     const unchanged = { method: 'GET', path: '/v1/collections/cart/1', ifMatch: etag };
@@ -377,7 +377,7 @@ describe('data over HTTP', () => {
     expect((await Promise.all(answers)).map(shown)).toEqual([
       [204, undefined],
       [400, 'BAD_ARGUMENT', 'a transaction has at most 1000 requests'],
-      [400, 'BAD_ARGUMENT', 'request 5: the conditions up to "4" concern too much data; the limit is 4194304 bytes'],
+      [400, 'BAD_ARGUMENT', 'the conditions up to "4" concern too much data; the limit is 4194304 bytes'],
     ]);
   });
 
