@@ -23,12 +23,13 @@ interface Attempt {
 
 /** Most clients know one node, which may have left for good. */
 async function outcomeAt(world: World, what: string, write: Promise<unknown>): Promise<Outcome> {
-  const error = await write.then(
-    () => undefined,
-    (reason: unknown) => reason,
-  );
-  if (!hasCode(error) || !error.message.includes('no node could be reached')) return outcomeOf(world, what, write);
-  return error.mayBeDone ? 'unknown' : 'refused';
+  let unsent: Outcome | undefined;
+  const noteUnsent = (error: unknown): void => {
+    if (!hasCode(error) || !error.message.includes('no node could be reached')) throw error;
+    unsent = error.mayBeDone ? 'unknown' : 'refused';
+  };
+  const outcome = await outcomeOf(world, what, write.catch(noteUnsent));
+  return unsent ?? outcome;
 }
 
 class Contest {
