@@ -28,6 +28,12 @@ interface Membership {
   readonly presences: readonly string[];
 }
 
+/** What may be read below a prefix. No two parts overlap. */
+export interface Readable {
+  readonly prefixes: readonly string[];
+  readonly keys: readonly string[];
+}
+
 export class Permissions {
   readonly #membership: Membership | undefined;
   readonly #rules: readonly Rule[];
@@ -102,6 +108,18 @@ export class Permissions {
     return this.isAdmin
       ? ['']
       : this.#rules.filter((rule) => rule.isPrefix && rule.effects.has('read')).map(({ text }) => text);
+  }
+
+  /** Undefined if no key that begins with `prefix` may be read. */
+  readableIn(prefix: string): Readable | undefined {
+    if (this.allowsAll('read', prefix)) return { prefixes: [prefix], keys: [] };
+    const rules = this.#rules.filter(({ effects, text }) => effects.has('read') && text.startsWith(prefix));
+    const isWithinAnother = (rule: Rule): boolean =>
+      rules.some((other) => other.isPrefix && covers(other, rule.text) && (other.text !== rule.text || !rule.isPrefix));
+    const widest = rules.filter((rule) => !isWithinAnother(rule));
+    const textsOf = (isPrefix: boolean): string[] =>
+      [...new Set(widest.filter((rule) => rule.isPrefix === isPrefix).map(({ text }) => text))].sort();
+    return rules.length === 0 ? undefined : { prefixes: textsOf(true), keys: textsOf(false) };
   }
 
   allowsAny(effects: readonly Effect[]): boolean {

@@ -287,6 +287,7 @@ export class Listener {
     const route: RequestListener = (request, response) => {
       const { socket } = request;
       if (isDataUrl(request.url ?? '')) return handlers.data(request, response, this.#loggedOriginRefusal(request));
+      if (this.#answersPreflightOfBoard(request, response)) return;
       const refusal = operatorRefusal(handlers.access, request);
       if (refusal === undefined) {
         // Uploads and downloads can take hours. They end when their credentials expire or are revoked.
@@ -366,6 +367,16 @@ export class Listener {
     const { origin, host } = response.req.headers;
     if (origin !== undefined && this.#origins.refusal(origin, host) === undefined) allowPage(response, origin);
     sendProblem(response, 'NOT_READY', 503, reason);
+  }
+
+  /** A board that continues at this node asks it whether its figures are complete. Sets the CORS headers for that. */
+  #answersPreflightOfBoard({ url, method, headers }: IncomingMessage, response: ServerResponse): boolean {
+    const { origin, host } = headers;
+    if (url !== '/console/cluster' || origin === undefined || this.#origins.refusal(origin, host) !== undefined)
+      return false;
+    allowPage(response, origin);
+    if (method === 'OPTIONS') response.writeHead(204).end();
+    return method === 'OPTIONS';
   }
 
   /** Returns an error if the request's origin is not allowed. Also logs it, because browsers hide it from the page. */

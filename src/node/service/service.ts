@@ -19,7 +19,7 @@ import { Login } from './login.js';
 import type { Recorder } from './recorder.js';
 import type { NodeWaits } from './replication-waits.js';
 import { ClientSessions, type SessionsOptions, type SessionTimes } from './sessions.js';
-import type { SlowLog } from './slow-log.js';
+import { type SlowLog, subjectOf } from './slow-log.js';
 import { Topics } from './topics.js';
 import { isSteps, type Steps, wrapEachStep } from '../../base/steps.js';
 import type { Operation } from '../../protocol/operands.js';
@@ -182,12 +182,12 @@ export class Service {
           : caller.perform(target, operation);
       hasSteps = isSteps(result);
       if (!hasSteps || !isRecorded) return result;
-      return slowLog.timeSteps(result as Steps<unknown>, code, key, caller.address, began) as T;
+      return slowLog.timeSteps(result as Steps<unknown>, code, subjectOf(operation, key), caller.address, began) as T;
     } finally {
       if (began !== undefined) {
         const ms = performance.now() - began;
         if (ms > LONG_OPERATION_MS) caller.tookLong?.();
-        if (isRecorded && !hasSteps) slowLog.note(code, key, ms, caller.address);
+        if (isRecorded && !hasSteps) slowLog.noteOperation(operation, key, ms, caller.address);
       }
     }
   }

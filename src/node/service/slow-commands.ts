@@ -7,7 +7,7 @@ export interface SlowCommand {
   /** The data type, `store` for methods of the store, or a protocol with operations of its own, such as `redis`. */
   readonly type: string;
   readonly method: string;
-  /** Empty for commands that concern several keys, such as transactions. */
+  /** For a query, its collection or prefix. Empty for commands that name several keys, such as transactions. */
   readonly key: string;
   /** The address of the client. */
   readonly from: string;

@@ -10,6 +10,10 @@ import type { Latency } from './activity.js';
 import type { SlowCommand, SlowCommands } from './slow-commands.js';
 import { operationName } from './operation-codes.js';
 import type { Steps } from '../../base/steps.js';
+import { MAX_KEY_BYTES } from '../../base/limits.js';
+import { readFields } from '../../protocol/collections.js';
+import { Op } from '../../protocol/methods.js';
+import type { Operation } from '../../protocol/operands.js';
 
 /** Number of commands that the log keeps. */
 export const MAX_COMMANDS = 128;
@@ -18,6 +22,23 @@ const SMALL_WRITE_MS = 1;
 /** Commands that are timed after each call of `sampleLatency`, and how many of their durations are kept. */
 const NEW_SAMPLES = 100;
 const MAX_SAMPLES = 500;
+
+const { find, findUnique, count, explain, ids, totals, keys, version, ttl, settings } = Op.store;
+/** The operand of the first has the `name` of a collection or a `prefix`. That of the others is a key or a prefix. */
+const QUERIES: readonly number[] = [find, findUnique, count, explain, ids, totals];
+const READS_OF_KEYS: readonly number[] = [keys, version, ttl, settings];
+
+/** The collection, prefix or key in the operand of a read of the store. For other operations, their `key`. */
+export function subjectOf(operation: Operation, key: string): string {
+  let subject = READS_OF_KEYS.includes(operation.code) ? operation.value : key;
+  try {
+    const fields = QUERIES.includes(operation.code) ? readFields(operation) : {};
+    subject = fields['name'] ?? fields['prefix'] ?? subject;
+  } catch {
+    // The operation itself reports its malformed operand.
+  }
+  return typeof subject === 'string' && subject.length <= MAX_KEY_BYTES ? subject : key;
+}
 
 export class SlowLog {
   /** Commands that take at least this long are logged. Can change while the node runs. */
@@ -61,6 +82,11 @@ export class SlowLog {
     const at = Math.round(Date.now() - durationMs);
     this.#commands.push({ at, durationMs: Math.round(durationMs * 1000) / 1000, ...operationName(code), key, from });
     if (this.#commands.length > MAX_COMMANDS) this.#commands.shift();
+  }
+
+  /** Like `note`. A query is logged with its collection or prefix. */
+  noteOperation(operation: Operation, key: string, durationMs: number, from: string): void {
+    this.note(operation.code, durationMs < this.thresholdMs ? key : subjectOf(operation, key), durationMs, from);
   }
 
   /** Runs the steps of an operation, and notes it when they end. */

@@ -168,6 +168,7 @@ export function statementOf(statement: Statement): string {
 
 export class MemberTable {
   readonly #rows = new Map<string, MemberRow>();
+  readonly #endedAt = new Map<string, number>();
   /** Called by `put` after it has stored a row, but not by `drop`. membership.ts sets this callback. */
   onChange: (row: MemberRow, before: MemberRow | undefined, now: number) => void = () => undefined;
   /** The XOR of the hashes of all rows, 32 bits. Peers compare it to find out whether their tables differ. */
@@ -185,6 +186,11 @@ export class MemberTable {
 
   get(node: string): MemberRow | undefined {
     return this.#rows.get(node);
+  }
+
+  /** When a member left or was evicted; undefined if this table has never had it as a member. */
+  endedAt(node: string): number | undefined {
+    return this.#endedAt.get(node);
   }
 
   all(): Iterable<MemberRow> {
@@ -230,12 +236,15 @@ export class MemberTable {
     this.#rows.set(row.node, row);
     if (before !== undefined) this.#updateTotals(before, -1);
     this.#updateTotals(row, 1);
+    if (before !== undefined && !hasLeftOrWasEvicted(before) && hasLeftOrWasEvicted(row))
+      this.#endedAt.set(row.node, now);
     this.onChange(row, before, now);
     return true;
   }
 
   /** Removes a row from this table. The removal is not gossiped. */
   drop(row: MemberRow): void {
+    this.#endedAt.delete(row.node);
     if (this.#rows.delete(row.node)) this.#updateTotals(row, -1);
   }
 

@@ -11,11 +11,12 @@ import { MerganserError } from '../../../base/error.js';
 import type { ObjectStore } from '../../../objects/object-store.js';
 import type { AccessControl } from '../../access/access-control.js';
 import { permissionKey } from '../../access/permission-key.js';
-import type { Permissions } from '../../access/permissions.js';
+import type { Permissions, Readable } from '../../access/permissions.js';
 import { safeHeaders, sendObject } from '../../http/objects/object-answer.js';
 import { problem, statusOf } from '../../http/problem.js';
 import type { Activity } from '../../service/activity.js';
-import type { NodeStatus } from '../../cluster/status.js';
+import { isRedundant, type NodeStatus } from '../../cluster/status.js';
+import type { Coverage } from '../../../sync/replication/coverage.js';
 import { sameOrigin } from './admin.js';
 
 export interface ConsoleSource {
@@ -25,6 +26,8 @@ export interface ConsoleSource {
   columnOrder(collection: string): { get(): readonly string[] | undefined; set(names: readonly string[]): void };
   /** The HTTP addresses that the members advertise, including this node. */
   memberUrls(): readonly string[];
+  /** The regions and nodes whose latest writes this node lacks. */
+  missingWriters(peers: NodeStatus['peers']): string[];
   status(): NodeStatus;
   activity(): Activity;
   /** The reason why no client can be served now. */
@@ -32,11 +35,13 @@ export interface ConsoleSource {
   reportError(error: unknown): MerganserError;
 }
 
-/** Each wall asks for the regions, and a status is costly. */
-const REGIONS_MS = 1000;
+/** Each wall asks for the coverage, and a status is costly. */
+const COVERAGE_MS = 500;
 const PAGE_OBJECTS = 50;
 const MAX_COLUMNS = 1000;
 const MAX_COLUMN_BYTES = 256 << 10;
+
+type Listing = Pick<Awaited<ReturnType<ObjectStore['list']>>, 'prefixes' | 'objects'>;
 
 /** Errors: BAD_ARGUMENT. */
 async function namesIn(body: AsyncIterable<Buffer>): Promise<{ text: string; list: string[] }> {
@@ -51,10 +56,25 @@ async function namesIn(body: AsyncIterable<Buffer>): Promise<{ text: string; lis
   return { text: bytes.toString(), list };
 }
 
-/** The regions of the other members. */
-function regionsIn({ node, members }: NodeStatus): string[] {
-  const others = members.filter((one) => one.node !== node && one.state !== 'closed' && one.state !== 'evicted');
-  return [...new Set(others.map(({ region }) => region))];
+function coverageOf(source: ConsoleSource): Coverage {
+  const { ready, complete, seeds, peers, partitions } = source.status();
+  // Without a data folder, a restarted node knows of its cluster only by the addresses that it was told to join.
+  const isAlone = !complete && peers.length === 0 && seeds.some((seed) => !seed.synced && !isRedundant(seed));
+  return {
+    missing: source.missingWriters(peers),
+    unserved: partitions === undefined ? 0 : partitions.lost.length + partitions.unavailable.length,
+    isStarting: !ready || isAlone,
+  };
+}
+
+/** The folders and objects below a prefix that the permissions cover only in parts. */
+async function readableParts(store: ObjectStore, bucket: string, { prefixes, keys }: Readable): Promise<Listing> {
+  const nameOf = (key: string): string => key.slice(permissionKey(bucket, '').length);
+  const firsts = keys.map(nameOf).map(async (name) => {
+    const { objects } = await store.list(bucket, { prefix: name, after: '', delimiter: '/', limit: 1 });
+    return objects.filter(({ key }) => key === name);
+  });
+  return { prefixes: prefixes.map(nameOf), objects: (await Promise.all(firsts)).flat() };
 }
 
 export function consoleRoutes(source: ConsoleSource): Hono<{ Bindings: HttpBindings }> {
@@ -66,13 +86,11 @@ export function consoleRoutes(source: ConsoleSource): Hono<{ Bindings: HttpBindi
     return source.objectStore;
   };
   app.get('/permissions', (c) => c.json(permissionsOf(c.env).granted));
-  let known: { readonly at: number; readonly region: string; readonly others: readonly string[] } | undefined;
+  let known: { readonly at: number; readonly coverage: Coverage } | undefined;
   app.get('/cluster', (c) => {
-    if (known === undefined || performance.now() - known.at > REGIONS_MS) {
-      const status = source.status();
-      known = { at: performance.now(), region: status.region, others: regionsIn(status) };
-    }
-    const cluster = { now: Date.now(), members: source.memberUrls(), region: known.region, regions: known.others };
+    if (known === undefined || performance.now() - known.at > COVERAGE_MS)
+      known = { at: performance.now(), coverage: coverageOf(source) };
+    const cluster = { now: Date.now(), members: source.memberUrls(), coverage: known.coverage };
     return c.json(cluster, 200, { 'cache-control': 'no-store' });
   });
   app.get('/activity', (c) => c.json(source.activity()));
@@ -92,12 +110,16 @@ export function consoleRoutes(source: ConsoleSource): Hono<{ Bindings: HttpBindi
   app.get('/buckets', async (c) => {
     const permissions = permissionsOf(c.env);
     const names = (await store().buckets.list()).map(({ name }) => name);
-    return c.json(names.filter((name) => permissions.allows('read', permissionKey(name, ''))));
+    return c.json(names.filter((name) => permissions.readableIn(permissionKey(name, '')) !== undefined));
   });
   app.get('/objects', async (c) => {
     const { bucket = '', prefix = '', after = '' } = c.req.query();
-    permissionsOf(c.env).checkAll('read', permissionKey(bucket, prefix));
-    const page = await store().list(bucket, { prefix, after, delimiter: '/', limit: PAGE_OBJECTS }, c.req.raw.signal);
+    const [permissions, folder] = [permissionsOf(c.env), permissionKey(bucket, prefix)];
+    const parts = permissions.allowsAll('read', folder) ? undefined : permissions.readableIn(folder);
+    if (parts === undefined) permissions.checkAll('read', folder);
+    const page = await (parts === undefined
+      ? store().list(bucket, { prefix, after, delimiter: '/', limit: PAGE_OBJECTS }, c.req.raw.signal)
+      : readableParts(store(), bucket, parts));
     return c.json({ ...page, objects: page.objects.map(({ key, size, modified }) => ({ key, size, modified })) });
   });
   app.get('/object', async (c) => {

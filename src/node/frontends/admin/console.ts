@@ -23,16 +23,16 @@ const CONTENT_TYPES: Readonly<Record<string, string>> = {
 };
 
 /**
- * The content security policy of the page. It permits code and style from the same node only, and connections to the
- * node and to other ports of this machine, which the demo uses. WebSockets may go anywhere: a board continues at other
- * members, whose addresses change while it is open, and must not be in a page that needs no token.
+ * The content security policy of the page. It permits code and style from the same node only. Connections may go
+ * anywhere: a board continues at other members, whose addresses change while it is open, and must not be in a page that
+ * needs no token.
  */
 const SECURITY_POLICY = [
   "default-src 'none'",
   "script-src 'self'",
   "style-src 'self'",
   "img-src 'self' data:",
-  "connect-src 'self' http://127.0.0.1:* ws: wss:",
+  "connect-src 'self' http: https: ws: wss:",
   "base-uri 'none'",
   "form-action 'none'",
   "frame-ancestors 'none'",

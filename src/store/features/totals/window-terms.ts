@@ -4,6 +4,7 @@ import type { Span } from '../../../base/calendar.js';
 import { MerganserError } from '../../../base/error.js';
 import { addExactly, type ExactSum } from '../../../base/exact-sum.js';
 import { DEFAULT_BUCKET_MS, DEFAULT_KEEP_MS } from '../../../base/limits.js';
+import { formatDuration } from '../../../base/units.js';
 import type { Slots } from '../../../crdt/memory/slots.js';
 import * as windows from '../../../crdt/window/window.js';
 import { checkKept, checkMidnight, checkSpanFits, checkStepFits } from '../../data-types/handles/window-periods.js';
@@ -30,7 +31,7 @@ export function checkWindow(slots: Slots, head: number, key: string, period: Per
   if (keep < length + ago)
     throw new MerganserError(
       'BAD_ARGUMENT',
-      `${describeValue(key)} keeps ${keep} ms, but this total needs ${length + ago} ms; choose a shorter span, or another prefix`,
+      `${describeValue(key)} keeps ${formatDuration(keep)}, but this total needs ${formatDuration(length + ago)}; choose a shorter span, or another prefix`,
     );
   checkKept(slots, head, key, from);
   const widths = windows.widthsOf(slots, head, from);
