@@ -42,6 +42,8 @@ export default defineConfig({
   build: {
     outDir: '../../dist/console',
     emptyOutDir: true,
+    // In kB. The pages are one file, so that all of them open while the node is away.
+    chunkSizeWarningLimit: 600,
     license: { fileName: 'licenses.md' },
     rolldownOptions: { checks: { pluginTimings: false } },
   },

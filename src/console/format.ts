@@ -51,6 +51,14 @@ function bytesText(bytes: Uint8Array): string {
   return `<bytes (${bytes.length}): ${digits.join(' ')}${bytes.length > SHOWN_BYTES ? ' …' : ''}>`;
 }
 
+const MAX_SHOWN_CHARACTERS = 100_000;
+
+/** Formats any value on as many lines as it needs. */
+export function textOf(value: unknown): string {
+  const text = typeof value === 'string' ? value : asJson(value, 2);
+  return text.length > MAX_SHOWN_CHARACTERS ? `${text.slice(0, MAX_SHOWN_CHARACTERS)} …` : text;
+}
+
 /** Formats any value on one line, truncated to 120 characters. */
 export function brief(value: unknown): string {
   if (value === undefined) return '—';

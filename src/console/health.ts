@@ -60,6 +60,17 @@ function clusterVerdict({ region, peers, problems, partitions }: Status): Verdic
   };
 }
 
+/** The regions of the demo that a region reaches neither directly nor through others. */
+export function cutOffFrom(own: string, { regions, links }: DemoState): string[] {
+  const running = regions.filter((one) => one.running).map(({ region }) => region);
+  const reached = new Set([own]);
+  // The loop also visits the regions that it adds.
+  for (const region of reached)
+    for (const { cut, ends } of links)
+      if (!cut && ends.includes(region)) for (const end of ends) if (running.includes(end)) reached.add(end);
+  return regions.map(({ region }) => region).filter((region) => !reached.has(region));
+}
+
 /**
  * The verdict during the demo. The demo compares all running regions itself, and reports `same`, `apart` (writes are
  * still in flight) or `different` (the same writes have led to different data).

@@ -1,7 +1,7 @@
 /** The login form. The browser stores the token until the tab is closed, or on request a read-only one for good. */
 import { type ReactNode, useState } from 'react';
 import { Permissions, UNLIMITED } from '../node/access/permissions.js';
-import { request } from './request.js';
+import { send } from './request.js';
 import { accessToken, keepToken, keepTokenOnScreen } from './status.js';
 
 const RETRY_MS = 3000;
@@ -11,14 +11,14 @@ export function Login({ done }: { readonly done: (permissions: Permissions) => v
   const [isKept, setKept] = useState(false);
   const [refusal, setRefusal] = useState(accessToken() === undefined ? '' : 'The node does not accept the token.');
   const tryToken = async (): Promise<void> => {
-    keepToken(token.trim());
-    const permissions = await fetchPermissions();
+    const entered = token.trim();
+    const permissions = await fetchPermissions(entered);
     if (permissions === undefined) return setRefusal('The node does not accept this token.');
-    if (isKept) {
-      if (permissions === UNLIMITED) void keepOnceChecked(token.trim());
-      else if (isReadOnly(permissions)) keepTokenOnScreen(token.trim());
-      else return setRefusal('A screen keeps only a token that can neither write nor delete.');
-    }
+    if (isKept && permissions !== UNLIMITED && !isReadOnly(permissions))
+      return setRefusal('A screen keeps only a token that can neither write nor delete.');
+    keepToken(entered);
+    if (isKept && permissions === UNLIMITED) void keepOnceChecked(entered);
+    else if (isKept) keepTokenOnScreen(entered);
     done(permissions);
   };
   return (
@@ -68,10 +68,15 @@ async function keepOnceChecked(token: string): Promise<void> {
   else if (isReadOnly(permissions)) keepTokenOnScreen(token);
 }
 
+/** Leads to the login if the node no longer accepts the token. That node has just answered, so the page can be loaded. */
+export async function reloadIfRefused(): Promise<void> {
+  if ((await fetchPermissions()) === undefined) location.reload();
+}
+
 /** Returns undefined if the node requires another token, and `UNLIMITED` itself if it does not answer. */
-export async function fetchPermissions(): Promise<Permissions | undefined> {
+export async function fetchPermissions(token?: string): Promise<Permissions | undefined> {
   try {
-    return new Permissions('this token', (await (await request('./console/permissions')).json()) as string[]);
+    return new Permissions('this token', (await (await send('./console/permissions', { token })).json()) as string[]);
   } catch (error) {
     // If the node is unreachable, offer all pages, because they report that to the user.
     return (error as Error).cause === 401 ? undefined : UNLIMITED;

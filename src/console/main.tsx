@@ -9,12 +9,13 @@ import { consoleClient } from './client.js';
 import { ActivityTiles } from './activity-tiles.js';
 import { CollectionsPage } from './collections/collections-page.js';
 import { DataPage } from './data/data-page.js';
-import { fetchPermissions, Login } from './login.js';
+import { fetchPermissions, Login, reloadIfRefused } from './login.js';
 import { ObjectsPage } from './objects-page.js';
 import { PromptPage } from './prompt-page.js';
 import { MonitoredPage } from './status/monitored-page.js';
 import { accessToken, forgetToken } from './status.js';
 import { ClientContext, useClient } from './ui/hooks.js';
+import { Notice } from './ui/notice.js';
 import { currentRoute, hrefOf, type Params } from './ui/route.js';
 import { BoardPage } from './board/board-page.js';
 
@@ -42,6 +43,8 @@ function onNavigation(listener: () => void): () => void {
 
 function logOut(): void {
   forgetToken();
+  // The drafts of boards belong to the token.
+  sessionStorage.clear();
   location.reload();
 }
 
@@ -87,9 +90,11 @@ const root = createRoot(document.querySelector('#page') as Element);
 
 function open(permissions: Permissions): void {
   const db = consoleClient([new URL('client', location.href).href]);
+  db.on('closed', () => void reloadIfRefused());
   root.render(
     <ClientContext value={{ db, permissions }}>
       <Console />
+      <Notice />
     </ClientContext>,
   );
 }

@@ -52,10 +52,10 @@ function Folder({ bucket, prefix }: Readonly<Record<'bucket' | 'prefix', string>
   // A backing store may charge for each listing.
   const { value: page, error } = useLive(async () => (await request(path)).json() as Promise<Listing>, [path], 30_000);
   const action = useAction();
+  // A token may read a prefix that ends within a name.
+  const nameOf = (key: string): string => key.slice(prefix.lastIndexOf('/') + 1);
   const save = (key: string): void =>
-    action.run(() =>
-      download(`./console/object?${new URLSearchParams({ bucket, key }).toString()}`, key.slice(prefix.length)),
-    );
+    action.run(() => download(`./console/object?${new URLSearchParams({ bucket, key }).toString()}`, nameOf(key)));
   return (
     <section className="card">
       {prefix !== '' && (
@@ -71,13 +71,13 @@ function Folder({ bucket, prefix }: Readonly<Record<'bucket' | 'prefix', string>
         {page?.prefixes.map((folder) => (
           <tr key={folder}>
             <td colSpan={4}>
-              <a href={hrefOf('objects', { bucket, prefix: folder })}>{folder.slice(prefix.length)}</a>
+              <a href={hrefOf('objects', { bucket, prefix: folder })}>{nameOf(folder)}</a>
             </td>
           </tr>
         ))}
         {page?.objects.map(({ key, size, modified }) => (
           <tr key={key}>
-            <td title={key}>{key.slice(prefix.length)}</td>
+            <td title={key}>{nameOf(key)}</td>
             <td>{formatBytes(size)}</td>
             <td>{dateAndTime(modified)}</td>
             <td className="row-actions">

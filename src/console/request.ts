@@ -3,28 +3,42 @@ import { accessToken } from './status.js';
 
 /** Sends a GET, or a POST if there is a body. */
 export function request(path: string, body?: object): Promise<Response> {
-  return body === undefined ? send('GET', path) : send('POST', path, JSON.stringify(body));
+  return send(path, body === undefined ? {} : { method: 'POST', json: JSON.stringify(body) });
 }
 
-/** The `cause` of an error is the status of the answer. */
-export async function send(method: string, path: string, json?: string): Promise<Response> {
-  const token = accessToken();
-  const answer = fetch(path, {
+interface Sending {
+  readonly method?: string;
+  readonly json?: string | undefined;
+  /** By default the token of this tab. */
+  readonly token?: string | undefined;
+  readonly signal?: AbortSignal;
+}
+
+/** The `cause` of an error is the status of the answer, and its `code` that of the node. */
+export async function send(
+  url: string,
+  { method = 'GET', json, token = accessToken(), signal }: Sending,
+): Promise<Response> {
+  // No token has other characters, and `fetch` would fail as if the node were away.
+  if (/[^ -~]/.test(token ?? '')) throw new Error('this is no access token', { cause: 401 });
+  const answer = fetch(url, {
     method,
     headers: {
       accept: 'application/json, */*',
       ...(token !== undefined && { authorization: `Bearer ${token}` }),
       ...(json !== undefined && { 'content-type': 'application/json' }),
     },
-    ...(json !== undefined && { body: json }),
+    body: json ?? null,
+    signal: signal ?? null,
   });
   const response = await answer.catch(() => {
-    throw new Error('the node does not answer');
+    throw new Error(`the node does not answer${method === 'GET' ? '' : '; the write may be done'}`);
   });
   if (response.ok) return response;
   // The node explains an error in the field `detail` of a JSON body. An error from a proxy may have no such body.
-  const problem = (await response.json().catch(() => ({}))) as { readonly detail?: string };
-  throw new Error(problem.detail ?? `the answer has the status ${response.status}`, { cause: response.status });
+  const problem = (await response.json().catch(() => ({}))) as { readonly detail?: string; readonly code?: string };
+  const message = problem.detail ?? `the answer has the status ${response.status}`;
+  throw Object.assign(new Error(message, { cause: response.status }), { code: problem.code });
 }
 
 /** Saves an answer as a file, and returns its size. A plain link could not send the access token. */

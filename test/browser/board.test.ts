@@ -143,6 +143,10 @@ it('the editor proposes a board for a collection, previews it with its mistakes,
   await page.getByLabel('Board as JSON').fill(JSON.stringify(board));
   for (const [i, [, message]] of mistakes.entries()) await expect.poll(textOf(`Tile ${i + 1}`)).toContain(message);
   await page.getByText('Save', { exact: true }).click();
+  await page.getByText('Not saved. Tile 1: a tile needs either').waitFor();
+  board.tiles.splice(0, mistakes.length);
+  await page.getByLabel('Board as JSON').fill(JSON.stringify(board));
+  await page.getByText('Save', { exact: true }).click();
   await page.getByText('Edit', { exact: true }).waitFor();
   expect(store.register('boards/cdr').get()).toEqual(board);
   await expect.poll(textOf('Answered')).toContain('50 %! below 80 %');

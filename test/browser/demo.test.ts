@@ -114,6 +114,8 @@ describe('the pages of the demo', () => {
   it('show an isolated region: both sides continue, and agree again after the links are healed', async () => {
     const [us, eu] = [pageOf('us'), pageOf('eu')];
     await us.locator('[data-isolate=us]').click();
+    await us.getByText('us is cut off').waitFor();
+    expect(await us.locator('.freshness').textContent()).toBe('Live, but without the latest calls of ap and eu');
     // All pages show the cut.
     for (const page of pages) {
       await page.locator('[data-link=us-eu][data-cut=true]').waitFor();
@@ -145,6 +147,7 @@ describe('the pages of the demo', () => {
     expect(await us.locator('.heal .note').first().textContent()).toMatch(
       /^Cut for .*, then healed: .* later all regions had all writes/,
     );
+    expect(await us.locator('.heal dt').allTextContents()).toEqual(expect.arrayContaining(['cells', 'frames']));
     await allGood();
   });
 

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { usableAddresses } from '../../src/console/board/member-addresses.js';
 import { rolesIn } from '../../src/console/board/stored/field-roles.js';
-import { figureText, shownValue } from '../../src/console/board/stored/figure-style.js';
+import { figureText, shownValue, verdictOn } from '../../src/console/board/stored/figure-style.js';
 import { edgesOf, localPeriod, startOfGroup } from '../../src/console/board/stored/time-axis.js';
 
 const NOW = Date.parse('2026-03-29T12:00Z');
@@ -47,6 +47,19 @@ it.each([
   [null, '–'],
 ])('shows the age of %j as %s', (time, text) => {
   expect(figureText(shownValue(time, { unit: 'since' }, NOW), { unit: 'since' })).toBe(text);
+});
+
+it.each([
+  [0.80004, { unit: 'percent', warn: { above: 80 } }, '80.004 % above 80 %'],
+  [0.1 + 0.2, { warn: { above: 0.3 } }, '0.3 on target'],
+  [120.2, { unit: 'seconds', alert: { above: 120 } }, '2:00.2 min above 2:00 min'],
+  [20.46, { unit: 'seconds', alert: { above: 20.45 } }, '20.5 s above 20.45 s'],
+  [59.7, { unit: 'seconds', alert: { above: 90 } }, '1:00 min on target'],
+  [9.999, { unit: 'EUR', alert: { below: 10 } }, '€9.999 below €10.00'],
+  [220_000, { unit: 'since', alert: { above: 216_000 } }, '61:06:40 h above 60:00:00 h'],
+  [1234.567, { warn: { below: 5 } }, '1,234.57 on target'],
+])('rounds %d so that it agrees with its verdict', (value, style, text) => {
+  expect(`${figureText(value, style)} ${verdictOn(value, style, true).text}`).toBe(text);
 });
 
 it('an axis has the whole local day, and months of their own lengths', () => {

@@ -1,19 +1,6 @@
 import { expect, it } from 'vitest';
-import type { Database } from '../../src/client/index.js';
-import { EDITS } from '../../src/console/data/edits.js';
 import { prefixesIn } from '../../src/console/data/prefixes.js';
 import { draftOf, valueOf } from '../../src/console/ui/draft.js';
-
-it.each([
-  [600_000, { ttl: 600_000 }],
-  [Infinity, {}],
-])('the console keeps the expiry of a register: %d', async (ttl, expected) => {
-  const options: unknown[] = [];
-  const set = async (_: unknown, given: unknown): Promise<unknown> => options.push(given);
-  const db = { ttl: async () => ttl, register: () => ({ set }) } as unknown as Database;
-  await EDITS['register']?.[0]?.apply(db, 'key', 'new');
-  expect(options).toEqual([expected]);
-});
 
 it('a value keeps its kind in the editor', () => {
   const values = ['12', 12, '', 'true', '{"a":1', 'a\r\nb', null, undefined, { a: Uint8Array.of(1) }, { $bytes: 'x' }];
@@ -30,9 +17,7 @@ it('the console refuses empty and damaged JSON, and an integer that would be rou
 
 it('the tree skips the keys within a prefix', async () => {
   const all = [...Array.from({ length: 5000 }, (_, i) => `a:${i}`), 'b', 'c/d/e'].sort();
-  const db = {
-    keys: async (_ = '', { after = '', limit = 0 } = {}) => all.filter((key) => key > after).slice(0, limit),
-  };
-  const { found, isComplete } = await prefixesIn(db, '', /[:/]/, 2);
+  const list = async (_, { after, limit }) => all.filter((key) => key > after).slice(0, limit);
+  const { found, isComplete } = await prefixesIn(list, '', /[:/]/, 2);
   expect([...found.keys(), isComplete]).toEqual(['a:', 'c/', true]);
 });

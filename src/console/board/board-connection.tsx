@@ -19,13 +19,13 @@ const RETRY_MS = 10_000;
 
 export function BoardConnection({ children }: { readonly children: ReactNode }): ReactNode {
   const { db: home, permissions } = useClient();
-  const { members = [], isRefused = false } = useCluster() ?? {};
+  const [members, isRefused] = useCluster((cluster) => [cluster.members ?? [], cluster.isRefused === true] as const);
   const { state } = useConnection(home);
   const [token, setToken] = useState(accessToken);
-  const { spare, needsToken } = useSpare(state === 'connected' ? [] : usableAddresses(members, location), token);
+  const { spare, node, needsToken } = useSpare(state === 'connected' ? [] : usableAddresses(members, location), token);
   // The page begins with the login. Its node has just answered, so it can be loaded.
   useEffect(() => void (isRefused && location.reload()), [isRefused]);
-  const client = useMemo(() => ({ db: spare ?? home, permissions }), [spare, home, permissions]);
+  const client = useMemo(() => ({ db: spare ?? home, node, permissions }), [spare, node, home, permissions]);
   if (needsToken && state !== 'closed') return <Login done={() => setToken(accessToken())} />;
   return (
     <ClientContext key={spare === undefined ? 'home' : 'spare'} value={client}>
@@ -35,7 +35,10 @@ export function BoardConnection({ children }: { readonly children: ReactNode }):
 }
 
 /** The client is undefined until it has connected. */
-function useSpare(addresses: readonly string[], token: string | undefined): { spare?: Database; needsToken?: true } {
+function useSpare(
+  addresses: readonly string[],
+  token: string | undefined,
+): { spare?: Database; node?: string | undefined; needsToken?: true } {
   const [outcome, setOutcome] = useState<ReturnType<typeof useSpare>>({});
   useEffect(() => {
     if (addresses.length === 0) return undefined;
@@ -43,7 +46,10 @@ function useSpare(addresses: readonly string[], token: string | undefined): { sp
     let stopListening: (() => void) | undefined;
     const open = (): void => {
       const spare = (db = consoleClient(addresses));
-      spare.on('connected', () => setOutcome({ spare }));
+      spare.on('connected', ({ url }) => {
+        const node = addresses.find((address) => url.replace(/^ws/, 'http').startsWith(`${address}/`));
+        setOutcome({ spare, node });
+      });
       stopListening = spare.on('closed', ({ error }) => {
         setOutcome(error.code === 'NOT_AUTHENTICATED' ? { needsToken: true } : {});
         timer = setTimeout(open, RETRY_MS);

@@ -1,6 +1,5 @@
 /** The page "Board": the keys of a `prefix`, the board that is stored under a `key`, or with `edit=1` its editor. */
 import type { ReactNode } from 'react';
-import { rootsOf } from '../data/prefixes.js';
 import { useClient, useLive } from '../ui/hooks.js';
 import { go, hrefOf, type Params } from '../ui/route.js';
 import { BoardFrame } from './board-frame.js';
@@ -21,7 +20,7 @@ export function BoardPage({ params }: { readonly params: Params }): ReactNode {
 
 function LiveBoard({ params }: { readonly params: Params }): ReactNode {
   const { permissions } = useClient();
-  const [root = ''] = rootsOf(permissions);
+  const [root = ''] = permissions.readableIn('')?.prefixes ?? [];
   const { prefix = root, key, wall, range } = params;
   if (key !== undefined) return <StoredBoard key={key} name={key} params={params} />;
   const controls = (

@@ -1,79 +1,93 @@
-/** The clock and the members of the node that served the page. Its last answer stays while it is away. */
+/** Asks a node for its clock, its members, and what its figures may lack. */
 import { useEffect, useState, useSyncExternalStore } from 'react';
-import { useConnection } from '../../react/index.js';
-import { request } from '../request.js';
-import { useClient } from '../ui/hooks.js';
+import type { Coverage } from '../../sync/replication/coverage.js';
+import { send } from '../request.js';
 
+/** The clock and the members stay while the node is away. */
 interface Cluster {
   readonly members?: readonly string[];
-  /** The regions of the other members. */
-  readonly regions?: readonly string[];
-  /** Regions that this page has seen, and that have lately lost their last member. */
-  readonly departed?: readonly string[];
   /** How far the node's clock is ahead of the screen's. */
   readonly aheadMs?: number;
+  /** Undefined unless the node has just told it. */
+  readonly coverage?: Coverage | undefined;
+  /** When the node was asked, by `performance.now`. */
+  readonly askedAt?: number;
   /** Whether the node requires another token. */
   readonly isRefused?: boolean;
 }
 
-const POLL_MS = 5000;
+const POLL_MS = 500;
+/** An answer that takes longer no longer tells what is current. */
+const LATE_MS = 2500;
+const TIMEOUT_MS = 30_000;
 const TICK_MS = 250;
-/** A region that has left or was evicted is missed for so long, and then counts as removed on purpose. */
-const DEPARTED_MS = 3_600_000;
-const lastSeen = new Map<string, number>();
-const listeners = new Set<() => void>();
-let cluster: Cluster | undefined;
-let isPolling = false;
 
-async function ask(): Promise<Cluster | undefined> {
-  try {
-    const sent = Date.now();
-    const answer = (await (await request('./console/cluster')).json()) as Cluster & { now: number; region: string };
-    const { now, members = [], region, regions = [] } = answer;
-    // The node read its clock between these two moments. An estimate that fits stays, so that ages do not jump.
-    const [least, most] = [now - Date.now(), now - sent];
-    const aheadMs = Math.max(least, Math.min(most, cluster?.aheadMs ?? 0));
-    return { members, regions, departed: departedBeside([region, ...regions]), aheadMs };
-  } catch (error) {
-    return { ...cluster, departed: departedBeside(cluster?.regions ?? []), isRefused: (error as Error).cause === 401 };
+/** Polls one node while anybody listens. */
+class ClusterWatch {
+  #cluster: Cluster = {};
+  #isPolling = false;
+  readonly #listeners = new Set<() => void>();
+  readonly #url: string;
+
+  constructor(node: string) {
+    this.#url = `${node}/console/cluster`;
+  }
+
+  readonly current = (): Cluster => this.#cluster;
+
+  readonly subscribe = (listener: () => void): (() => void) => {
+    this.#listeners.add(listener);
+    if (!this.#isPolling) void this.#poll();
+    return () => this.#listeners.delete(listener);
+  };
+
+  async #poll(): Promise<void> {
+    this.#isPolling = this.#listeners.size > 0;
+    if (!this.#isPolling) return this.#change({ coverage: undefined });
+    const timer = setTimeout(() => this.#change({ coverage: undefined }), LATE_MS);
+    this.#change(await this.#ask());
+    clearTimeout(timer);
+    setTimeout(() => void this.#poll(), POLL_MS);
+  }
+
+  async #ask(): Promise<Cluster> {
+    try {
+      const [sent, askedAt] = [Date.now(), performance.now()];
+      const answer = await send(this.#url, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+      const { now, members = [], coverage } = (await answer.json()) as Cluster & { now: number };
+      // The node read its clock between these two moments. An estimate that fits stays, so that ages do not jump.
+      const [least, most] = [now - Date.now(), now - sent];
+      const aheadMs = Math.max(least, Math.min(most, this.#cluster.aheadMs ?? 0));
+      return { members, aheadMs, askedAt, coverage: performance.now() - askedAt < LATE_MS ? coverage : undefined };
+    } catch (error) {
+      return { coverage: undefined, isRefused: (error as Error).cause === 401 };
+    }
+  }
+
+  #change(news: Cluster): void {
+    this.#cluster = { ...this.#cluster, ...news };
+    for (const listener of this.#listeners) listener();
   }
 }
 
-function departedBeside(present: readonly string[]): string[] {
-  for (const region of present) lastSeen.set(region, Date.now());
-  return [...lastSeen].flatMap(([region, at]) =>
-    present.includes(region) || Date.now() - at > DEPARTED_MS ? [] : region,
+const watches = new Map<string, ClusterWatch>();
+
+/**
+ * A part of a node's answer. Renders only when that part changes.
+ * @param node its address; by default the node that served the page
+ */
+export function useCluster<T>(part: (cluster: Cluster) => T, node = '.'): T {
+  const watch = watches.get(node) ?? new ClusterWatch(node);
+  watches.set(node, watch);
+  const text = useSyncExternalStore(watch.subscribe, () =>
+    JSON.stringify([part(watch.current())].filter((one) => one !== undefined)),
   );
-}
-
-async function poll(): Promise<void> {
-  isPolling = listeners.size > 0;
-  if (!isPolling) return;
-  cluster = await ask();
-  for (const listener of listeners) listener();
-  setTimeout(() => void poll(), POLL_MS);
-}
-
-function subscribe(listener: () => void): () => void {
-  listeners.add(listener);
-  if (!isPolling) void poll();
-  return () => listeners.delete(listener);
-}
-
-export function useCluster(): Cluster | undefined {
-  return useSyncExternalStore(subscribe, () => cluster);
-}
-
-/** The state of the connection, and the regions from which no writes arrive. */
-export function useMissingRegions(): { readonly isConnected: boolean; readonly missing: readonly string[] } {
-  const { state, region, unreachable } = useConnection(useClient().db);
-  const departed = useCluster()?.departed?.filter((one) => one !== region) ?? [];
-  return { isConnected: state === 'connected', missing: [...new Set([...unreachable, ...departed])] };
+  return (JSON.parse(text) as T[])[0] as T;
 }
 
 /** The node's time; undefined until it is known. @param ticks whether to render in each second */
 export function useNodeTime(ticks: boolean): number | undefined {
-  const aheadMs = useCluster()?.aheadMs;
+  const aheadMs = useCluster((cluster) => cluster.aheadMs);
   const [, setSecond] = useState(0);
   useEffect(() => {
     const timer = ticks ? setInterval(() => setSecond(Math.floor(Date.now() / 1000)), TICK_MS) : undefined;

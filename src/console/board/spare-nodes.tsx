@@ -11,7 +11,7 @@ const REPEAT_MS = 60_000;
 const PATIENCE_MS = 5000;
 
 export function SpareNodes(): ReactNode {
-  const { members = [] } = useCluster() ?? {};
+  const members = useCluster((cluster) => cluster.members ?? []);
   const spares = usableAddresses(members, location).filter((address) => new URL(address).origin !== location.origin);
   const [failed, setFailed] = useState<readonly string[]>([]);
   useEffect(() => {

@@ -3,7 +3,7 @@ import { type ReactNode, useEffect, useEffectEvent, useMemo, useState } from 're
 import { formatSeconds } from '../../base/units.js';
 import { count, dateAndTime } from '../format.js';
 import { Bar } from '../ui/cards.js';
-import { useMissingRegions } from './cluster.js';
+import { useCompleteness } from './completeness.js';
 import { type Subscribe, useSubscription } from './subscription.js';
 import type { Totals } from '../../client/index.js';
 
@@ -14,12 +14,14 @@ type Format = (n: number) => string;
 
 /** Says why the figures may be behind. */
 export function Freshness({ noun }: { readonly noun: string }): ReactNode {
-  const { isConnected, missing } = useMissingRegions();
-  const since = useMemo(() => dateAndTime(Date.now()), [isConnected]);
-  let [mood, text] = ['good', `Live, with the ${noun} of all regions`];
-  if (!isConnected) [mood, text] = ['bad', `Not connected since ${since}: these figures are the last ones known`];
-  else if (missing.length > 0)
-    [mood, text] = ['warn', `Live, but without the latest ${noun} of ${missing.join(' and ')}`];
+  const { mood, gaps } = useCompleteness(noun);
+  const since = useMemo(() => dateAndTime(Date.now()), [mood === 'bad']);
+  const text = {
+    good: `Live, with the ${noun} of all regions`,
+    unknown: 'These figures may be incomplete: the node has not confirmed them',
+    warn: `Live, but ${gaps.join(', and ')}`,
+    bad: `Not connected since ${since}: these figures are the last ones known`,
+  }[mood];
   return (
     <p className={`wide freshness ${mood}`} role="status" data-figure="freshness">
       {text}

@@ -1,9 +1,9 @@
 /** The page "Collections": their names, beside the table of one. */
 import { type ReactNode, useState } from 'react';
-import type { Database } from '../../client/index.js';
-import { prefixesIn, rootsOf } from '../data/prefixes.js';
+import { prefixesIn } from '../data/prefixes.js';
+import { readableKeys } from '../data/readable-keys.js';
 import { type Form, useForm } from '../ui/form.js';
-import { useClient, useLive } from '../ui/hooks.js';
+import { type Client, useClient, useLive } from '../ui/hooks.js';
 import { go, hrefOf, type Params } from '../ui/route.js';
 import { Loading, Problem } from '../ui/widgets.js';
 import { Documents } from './documents.js';
@@ -17,13 +17,17 @@ const BY_NAME: Form = {
 };
 
 export function CollectionsPage({ params }: { readonly params: Params }): ReactNode {
-  const { db, permissions } = useClient();
+  const client = useClient();
+  const { permissions } = client;
   const [isImporting, setImporting] = useState(false);
   const [imported, setImported] = useState<{ name: string; summary: string }>();
   const [budget, setBudget] = useState(50);
   const [dialog, open] = useForm();
-  const { value: list, error } = useLive(() => collectionsIn(db, rootsOf(permissions), budget), [budget], 3000);
-  const { name: chosen = list?.names[0] } = params;
+  const { value: list, error } = useLive(() => collectionsIn(client, budget), [budget], 3000);
+  // The first collection stays chosen when another one sorts before it, because a dialog may be open.
+  const [first, setFirst] = useState<string>();
+  if (first === undefined && list?.names[0] !== undefined) setFirst(list.names[0]);
+  const { name: chosen = first } = params;
   const done = (name: string, summary: string): void => {
     setImported({ name, summary });
     go('collections', { name });
@@ -78,22 +82,14 @@ export function CollectionsPage({ params }: { readonly params: Params }): ReactN
 }
 
 /** Collections need no declaration, so each prefix `NAME:` whose first key is a map counts as one. */
-async function collectionsIn(
-  db: Database,
-  roots: readonly string[],
-  budget: number,
-): Promise<{ names: string[]; isComplete: boolean }> {
-  const levels = await Promise.all(
-    roots.filter((root) => !root.includes(':')).map((root) => prefixesIn(db, root, /:/, budget)),
-  );
-  const candidates = levels.flatMap(({ found }) => [...found]);
-  const sizes = await Promise.allSettled(candidates.map(async ([, key]) => db.map(key).size()));
-  const prefixes = [
-    ...roots,
-    ...candidates.filter((_, i) => sizes[i]?.status === 'fulfilled').map(([prefix]) => prefix),
-  ];
-  return {
-    names: prefixes.filter((prefix) => /^[^:]+:$/.test(prefix)).map((prefix) => prefix.slice(0, -1)),
-    isComplete: levels.every(({ isComplete }) => isComplete),
-  };
+async function collectionsIn(client: Client, budget: number): Promise<{ names: string[]; isComplete: boolean }> {
+  const { found, isComplete } = await prefixesIn(readableKeys.bind(undefined, client), '', /:/, budget);
+  const sizes = await Promise.allSettled(Array.from(found.values(), async (key) => client.db.map(key).size()));
+  const prefixes = new Set([
+    // The collection of a token is listed while it is still empty.
+    ...client.permissions.readablePrefixes,
+    ...[...found.keys()].filter((_, i) => sizes[i]?.status === 'fulfilled'),
+  ]);
+  const names = [...prefixes].filter((prefix) => /^[^:]+:$/.test(prefix)).map((prefix) => prefix.slice(0, -1));
+  return { names, isComplete };
 }

@@ -1,55 +1,86 @@
 /** The forms that change a collection. */
+import { toTimestamp } from '../../base/hlc.js';
 import type { Collection } from '../../client/collection.js';
+import { randomId } from '../../client/connect-options.js';
 import type { Database } from '../../client/index.js';
 import type { AnyDocument, Entry } from '../../store/features/collections/collection.js';
+import { newIdOf } from '../../store/features/collections/key-parts.js';
+import { cancellable } from '../editing/save.js';
+import { fieldsWrite, type Table } from '../editing/writes.js';
 import type { Form, Input } from '../ui/form.js';
 
-/** The fields of the documents shown, each with one of its values. */
-export type Columns = ReadonlyMap<string, unknown>;
+/** The fields of the documents shown, each with a document that has it. */
+export type Columns = ReadonlyMap<string, Entry<AnyDocument>>;
+
+/** As in the ids of `Collection.add`. */
+const RANDOM_CHARACTERS = 16;
 
 /** @param order of the first columns. The others follow by name */
 export function columnsOf(entries: readonly Entry<AnyDocument>[], order: readonly string[]): Columns {
-  const columns = new Map<string, unknown>();
-  for (const { doc } of entries)
-    for (const [field, value] of Object.entries(doc)) columns.set(field, columns.get(field) ?? value);
+  const columns = new Map<string, Entry<AnyDocument>>();
+  for (const entry of entries)
+    for (const [field, value] of Object.entries(entry.doc))
+      if (!columns.has(field) || (value !== null && columns.get(field)?.doc[field] === null)) columns.set(field, entry);
   const names = [
     ...order.filter((name) => columns.has(name)),
     ...[...columns.keys()].sort((a, b) => a.localeCompare(b)),
   ];
-  return new Map(names.map((name) => [name, columns.get(name)]));
+  return new Map(names.map((name) => [name, columns.get(name) as Entry<AnyDocument>]));
 }
 
 export function fieldOf(doc: Readonly<Record<string, unknown>>, field: string): unknown {
   return Object.hasOwn(doc, field) ? doc[field] : undefined;
 }
 
-/** Writes only the fields that were touched, so that concurrent changes of the others stay. */
+function tableOf(db: Database, collection: string, columns: Columns, id: string, isNew: boolean): Table {
+  const typeOf: Table['typeOf'] = async (field) => {
+    const holder = columns.get(field);
+    return holder && db.map(`${collection}:${holder.id}`).type(field);
+  };
+  return { collection, id, isNew, typeOf };
+}
+
+/** Compares and writes only the fields that were touched, so that concurrent changes of the others stay. */
 export function editForm(db: Database, name: string, columns: Columns, { id, doc }: Entry<AnyDocument>): Form {
-  const inputs = inputsFor(columns, doc);
-  const submit = async (values: readonly unknown[]): Promise<void> => {
-    const changes = Object.entries(changesIn(inputs, values));
-    // `update` takes a name with a dot for a path.
-    const isDotted = ([field]: [string, unknown]): boolean => field.includes('.') && columns.has(field);
-    if (!(await db.collection(name).update(id, Object.fromEntries(changes.filter((one) => !isDotted(one))))))
-      throw new Error('the document was deleted meanwhile');
-    const map = db.map(`${name}:${id}`);
-    await Promise.all(
-      changes
-        .filter(isDotted)
-        .map(async ([field, value]) => (value === undefined ? map.delete(field) : map.set(field, value))),
-    );
+  const [inputs, key] = [inputsFor(columns, doc), `${name}:${id}`];
+  const submit: Form['submit'] = async (values, { save }) => {
+    const wanted = changesIn(inputs, values);
+    const touched = Object.keys(wanted);
+    const partOf = (one: AnyDocument | undefined): object | undefined =>
+      one && Object.fromEntries(touched.map((field) => [field, fieldOf(one, field)]));
+    const read = async (): Promise<unknown> => partOf(await db.collection(name).get(id));
+    const prepare = () => fieldsWrite(db, key, wanted, tableOf(db, name, columns, id, /* isNew */ false));
+    if (touched.length > 0) await save({ key, seen: partOf(doc), read, wanted, prepare });
   };
   return { title: `Edit ${id}`, inputs, submit };
 }
 
-export function creationForm(collection: Collection, columns: Columns): Form {
+export function deletionForm(db: Database, name: string, { id, doc }: Entry<AnyDocument>): Form {
+  const submit: Form['submit'] = (_, { save }) =>
+    save({
+      key: `${name}:${id}`,
+      seen: byName(doc),
+      read: async () => byName(await db.collection(name).get(id)),
+      prepare: () => (tx) => tx.collection(name).delete(id),
+    });
+  return { title: `Delete ${id} in all regions`, action: 'Delete', inputs: [], submit };
+}
+
+/** A query and a single read list the fields in different orders. */
+function byName(doc: AnyDocument | undefined): object | undefined {
+  return doc && Object.fromEntries(Object.entries(doc).sort(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+export function creationForm(db: Database, name: string, columns: Columns): Form {
   const inputs = inputsFor(columns, {});
-  const submit = async ([given, ...values]: readonly unknown[]): Promise<unknown> => {
+  // A second attempt after an unknown outcome must not create a second document.
+  const newId = newIdOf(toTimestamp(Date.now()), randomId().slice(0, RANDOM_CHARACTERS));
+  const submit: Form['submit'] = ([given, ...values], { save }) => {
     const doc = changesIn(inputs, values);
-    const id = (given as string) || `${(doc['id'] as string | number | undefined) ?? ''}`;
-    if (id === '') return collection.add(doc);
-    if ((await collection.get(id)) !== undefined) throw new Error('a document has this id; choose another');
-    return collection.set(id, doc);
+    const id = (given as string) || `${(doc['id'] as string | number | undefined) ?? ''}` || newId;
+    const key = `${name}:${id}`;
+    const prepare = () => fieldsWrite(db, key, doc, tableOf(db, name, columns, id, /* isNew */ true));
+    return save({ key, seen: undefined, read: () => db.settings(key), prepare });
   };
   return {
     title: 'New document',
@@ -59,10 +90,12 @@ export function creationForm(collection: Collection, columns: Columns): Form {
 }
 
 export function indexForm(collection: Collection, suggested: readonly string[]): Form {
-  const submit = async ([text]: readonly unknown[]): Promise<void> => {
+  const submit: Form['submit'] = async ([text], { signal }) => {
     const policy = await collection.policy();
     const fields = (text as string).split(',').map((field) => field.trim());
-    await collection.configure({ ...policy, indexes: [...policy.indexes, fields] });
+    await cancellable(signal, () =>
+      collection.configure({ ...policy, indexes: [...policy.indexes, fields] }, { signal }),
+    );
   };
   return {
     title: 'New index, in all regions',
@@ -73,11 +106,11 @@ export function indexForm(collection: Collection, suggested: readonly string[]):
 
 function inputsFor(columns: Columns, doc: AnyDocument): Input[] {
   return [
-    ...Array.from(columns, ([label, example]): Input => ({
+    ...Array.from(columns, ([label, holder]): Input => ({
       label,
       kind: 'field',
       initial: fieldOf(doc, label),
-      example,
+      example: holder.doc[label],
     })),
     { label: 'New field', kind: 'line', hint: 'its name' },
     { label: 'Its value', kind: 'value' },

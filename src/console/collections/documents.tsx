@@ -1,9 +1,7 @@
 /** The documents of a collection as a live table. */
 import { type ReactNode, useState } from 'react';
 import { rewordRemedy } from '../../base/index-remedy.js';
-import type { Collection } from '../../client/collection.js';
 import { MerganserError } from '../../client/index.js';
-import type { AnyDocument, Entry } from '../../store/features/collections/collection.js';
 import { PAGE_ROWS } from '../data/contents.js';
 import { momentIn } from '../board/stored/field-roles.js';
 import { brief, dateAndTime } from '../format.js';
@@ -13,11 +11,11 @@ import { useAction, useClient, useLive } from '../ui/hooks.js';
 import { go, hrefOf, type Params } from '../ui/route.js';
 import { Grid, Loading, Pager, Problem } from '../ui/widgets.js';
 import { readColumnOrder } from './column-order.js';
-import { columnsOf, creationForm, editForm, fieldOf, indexForm } from './document-forms.js';
-import { conditionsIn, filtersIn, withNextDirection } from './filters.js';
+import { selectionOf } from './conditions.js';
+import { columnsOf, creationForm, deletionForm, editForm, fieldOf, indexForm } from './document-forms.js';
+import { DocumentSource, type Row } from './document-source.js';
+import { filtersIn, withNextDirection } from './filters.js';
 import { Plan, QueryBar } from './query-bar.js';
-
-type Row = Entry<AnyDocument>;
 
 interface Props {
   readonly name: string;
@@ -26,17 +24,17 @@ interface Props {
 
 /** Hashes of Redis can have thousands of fields. The page of the key shows all. */
 const MAX_COLUMNS = 100;
+/** The fields that are filtered seldom change their kind. */
+const SELECTION_MS = 5000;
 const INDEX_WORDS = { declare: 'with "New index"', scan: 'with "Read all documents"' };
 
 export function Documents({ name, params }: Props): ReactNode {
-  const { db, permissions } = useClient();
+  const client = useClient();
+  const { db, permissions } = client;
+  const source = new DocumentSource(client, name);
   const [cursors, turn] = useState<readonly Row[]>([]);
   const [dialog, open] = useForm();
-  const query = queryOf(params, cursors);
-  const { value: found, error } = useLive(async () => {
-    if (query === undefined) return pageByIds(db.collection(name), cursors.at(-1)?.id ?? '');
-    return (await db.collection(name).find(query)).slice(query.limit - PAGE_ROWS - 1);
-  }, [name, params, cursors]);
+  const { where, hints, query, found, error } = useRows(source, params, cursors);
   const { value: order } = useLive(() => readColumnOrder(name), [name], 10_000);
   const rows = (order && found?.slice(0, PAGE_ROWS)) ?? [];
   const lacksIndex = error instanceof MerganserError && error.code === 'MISSING_INDEX';
@@ -50,20 +48,31 @@ export function Documents({ name, params }: Props): ReactNode {
     <section className="card">
       <div className="toolbar">
         <h2 className="title">{name}</h2>
-        {mayWrite && <button onClick={() => open(creationForm(db.collection(name), columns))}>New document</button>}
+        {mayWrite && <button onClick={() => open(creationForm(db, name, columns))}>New document</button>}
         {mayWrite && permissions.allows('delete', `${name}:`) && (
           <button onClick={() => open(indexForm(db.collection(name), [...suggested]))}>New index</button>
         )}
-        {found && order && <ExportButton name={name} params={params} order={order} />}
+        {found && order && (
+          <ExportButton
+            source={source}
+            query={query && { where, scan: true, ...(params['order'] && { order: params['order'] }) }}
+            order={order}
+          />
+        )}
       </div>
       <QueryBar
         params={params}
-        fields={Array.from(columns, ([field, value]) => (Array.isArray(value) ? `${field}[]` : field))}
+        fields={Array.from(columns, ([field, { doc }]) => (Array.isArray(doc[field]) ? `${field}[]` : field))}
       />
       <Problem error={lacksIndex ? rewordRemedy(error.message, INDEX_WORDS) : error} />
+      {hints.map((hint) => (
+        <p key={hint} className="notice">
+          {hint}
+        </p>
+      ))}
       {error === undefined && (found === undefined || order === undefined) && <Loading />}
       {lacksIndex && <button onClick={() => go('collections', { ...params, scan: 'true' })}>Read all documents</button>}
-      {found && <Plan name={name} params={params} query={query} />}
+      {found && <Plan source={source} counted={{ where, scan: params['scan'] !== undefined }} query={query} />}
       {rows.length > 0 && (
         <Table
           name={name}
@@ -80,18 +89,31 @@ export function Documents({ name, params }: Props): ReactNode {
   );
 }
 
+/** Reads the rows of a page, and one more, which tells whether there is a next page. */
+function useRows(source: DocumentSource, params: Params, cursors: readonly Row[]) {
+  const selection = useLive(() => selectionOf(source, filtersIn(params)), [source.name, params], SELECTION_MS);
+  const { where, hints = [] } = selection.value ?? {};
+  const query = where && queryOf(params, where, cursors);
+  const { value: found, error = selection.error } = useLive(async () => {
+    if (query !== undefined) return (await source.find(query)).slice(query.limit - PAGE_ROWS - 1);
+    return where && source.page(cursors.at(-1)?.id ?? '', PAGE_ROWS + 1);
+  }, [source.name, params, where, cursors]);
+  return { where, hints, query, found, error };
+}
+
+interface ExportProps {
+  readonly source: DocumentSource;
+  readonly query: object | undefined;
+  readonly order: readonly string[];
+}
+
 /** Saves all pages of the table, with its filters and order. */
-function ExportButton({ name, params, order }: Props & { readonly order: readonly string[] }): ReactNode {
+function ExportButton({ source, query, order }: ExportProps): ReactNode {
   const { db } = useClient();
   const { run, isBusy, error } = useAction();
   const save = async (): Promise<void> => {
     const { exportFile } = await import('./export-file.js');
-    const query = queryOf(params, []) && {
-      where: conditionsIn(params),
-      scan: true,
-      ...(params['order'] && { order: params['order'] }),
-    };
-    saveFile(await exportFile(db.collection(name), query, order), `${name}.csv`);
+    saveFile(await exportFile(db, source, query, order), `${source.name}.csv`);
   };
   return (
     <>
@@ -103,18 +125,17 @@ function ExportButton({ name, params, order }: Props & { readonly order: readonl
   );
 }
 
-/** Undefined for all documents. One extra row tells whether there is a next page. */
-function queryOf(params: Params, cursors: readonly Row[]): { limit: number; [option: string]: unknown } | undefined {
+/** Undefined for all documents. */
+function queryOf(
+  params: Params,
+  where: object,
+  cursors: readonly Row[],
+): { limit: number; [option: string]: unknown } | undefined {
   const { order, scan } = params;
-  const selection = { where: conditionsIn(params), scan: scan !== undefined };
+  const selection = { where, scan: scan !== undefined };
   if (order !== undefined) return { ...selection, order, limit: PAGE_ROWS + 1, after: cursors.at(-1) ?? null };
   // A cursor needs an order, so the earlier pages are read again.
   return filtersIn(params).length === 0 ? undefined : { ...selection, limit: (cursors.length + 1) * PAGE_ROWS + 1 };
-}
-
-async function pageByIds(collection: Collection, after: string): Promise<Row[]> {
-  const ids = await collection.keys('', { after, limit: PAGE_ROWS + 1 });
-  return Promise.all(ids.map(async (id) => ({ id, doc: (await collection.get(id)) ?? {} })));
 }
 
 interface TableProps extends Props {
@@ -137,13 +158,6 @@ function Table({ name, params, rows, fields, open, edit }: TableProps): ReactNod
       {order.includes(`-${field}`) && ' ↓'}
     </a>
   );
-  const remove = (id: string): void =>
-    open({
-      title: `Delete ${id} in all regions`,
-      action: 'Delete',
-      inputs: [],
-      submit: () => db.collection(name).delete(id),
-    });
   return (
     <Grid titles={[idField === undefined ? 'document' : title(idField), ...others.map(title), '']}>
       {rows.map(({ id, doc }) => (
@@ -163,7 +177,7 @@ function Table({ name, params, rows, fields, open, edit }: TableProps): ReactNod
               </button>
             )}
             {permissions.allows('delete', `${name}:${id}`) && (
-              <button className="link" onClick={() => remove(id)}>
+              <button className="link" onClick={() => open(deletionForm(db, name, { id, doc }))}>
                 Delete
               </button>
             )}

@@ -1,6 +1,4 @@
 /** The filters and the order of a table, as parameters of its address: `age:gte=30&order=city,-age`. */
-import { operandIn } from '../../protocol/condition-text.js';
-import type { Comparison, Scalar } from '../../store/features/collections/query.js';
 import type { Params } from '../ui/route.js';
 
 export const COMPARISONS: Readonly<Record<string, string>> = {
@@ -14,7 +12,9 @@ export const COMPARISONS: Readonly<Record<string, string>> = {
   in: 'is one of',
 };
 
-interface Filter {
+export interface Filter {
+  /** Its parameter. A number tells several of one kind apart, as in `state:ne2`. */
+  readonly name: string;
   readonly field: string;
   readonly comparison: string;
   readonly text: string;
@@ -22,16 +22,18 @@ interface Filter {
 
 export function filtersIn(params: Params): Filter[] {
   return Object.entries(params).flatMap(([name, text = '']) => {
-    const [, field, comparison = ''] = /^(.+):(\w+)$/s.exec(name) ?? [];
-    return field !== undefined && Object.hasOwn(COMPARISONS, comparison) ? [{ field, comparison, text }] : [];
+    const [, field, comparison = ''] = /^(.+):([a-zA-Z]+)\d*$/s.exec(name) ?? [];
+    return field !== undefined && Object.hasOwn(COMPARISONS, comparison) ? [{ name, field, comparison, text }] : [];
   });
 }
 
-export function conditionsIn(params: Params): Record<string, Comparison<Scalar>> {
-  const where = new Map<string, object>();
-  for (const { field, comparison, text } of filtersIn(params))
-    where.set(field, { ...where.get(field), [comparison === 'eq' ? 'in' : comparison]: operandIn(text, comparison) });
-  return Object.fromEntries(where);
+/** Each `≠` excludes a further value. Any other filter replaces the one of its kind. */
+export function withFilter(params: Params, { field, comparison, text }: Omit<Filter, 'name'>): Params {
+  let name = `${field}:${comparison}`;
+  if (comparison === 'ne') for (let n = 2; params[name] !== undefined; n++) name = `${field}:ne${n}`;
+  // Both would be the one list of allowed values that a field can have.
+  const replaced = comparison === 'eq' || comparison === 'in' ? { [`${field}:eq`]: '', [`${field}:in`]: '' } : {};
+  return { ...params, ...replaced, [name]: text || '""' };
 }
 
 /** A click on a column adds it to the order, a second one reverses it, and a third removes it. */

@@ -5,10 +5,11 @@
 import { type ReactNode, useState } from 'react';
 import { FIELD_TYPES, type FieldType, type RecordOptions } from '../../client/records/record-format.js';
 import { brief } from '../format.js';
-import { FormDialog } from '../ui/form.js';
+import { type Form, FormDialog } from '../ui/form.js';
 import { useClient, useLive } from '../ui/hooks.js';
 import { Grid, Loading, Problem } from '../ui/widgets.js';
 import { fieldOf } from './document-forms.js';
+import type { Preview as Records } from './import-file.js';
 
 interface Props {
   readonly done: (collection: string, summary: string) => void;
@@ -39,11 +40,12 @@ export function ImportDialog({ done, close }: Props): ReactNode {
   const [settings, setSettings] = useState<Settings>({});
   const [replaces, setReplaces] = useState(false);
   const [share, onProgress] = useState<number>();
-  const [abort] = useState(() => new AbortController());
-  const submit = async ([given]: readonly unknown[]): Promise<void> => {
-    const name = (given as string).trim();
+  const [typedName, setName] = useState<string>();
+  const shownName = typedName ?? file?.name.replace(/\.\w+(?:\.gz)?$/, '') ?? '';
+  const name = shownName.trim();
+  const submit: Form['submit'] = async (_, { signal }) => {
     const { importFile } = await import('./import-file.js');
-    const options = { ...optionsOf(settings), replaces, onProgress, signal: abort.signal };
+    const options = { ...optionsOf(settings), replaces, onProgress, signal };
     onProgress(0);
     done(name, await importFile(db.collection(name), file as File, options));
   };
@@ -52,21 +54,29 @@ export function ImportDialog({ done, close }: Props): ReactNode {
     setSettings({ ...settings, types: [] });
   };
   return (
-    <FormDialog
-      title="Import a file"
-      action="Import"
-      inputs={[{ label: 'Collection', kind: 'line', initial: file?.name.replace(/\.\w+(?:\.gz)?$/, '') ?? '' }]}
-      submit={submit}
-      close={() => {
-        abort.abort();
-        close();
-      }}
-    >
+    <FormDialog title="Import a file" action="Import" inputs={[]} submit={submit} close={close}>
       <label className="field">
         <span>CSV, TSV, JSON or .xlsx</span>
         <input type="file" required onChange={({ target }) => choose(target.files?.[0])} />
       </label>
-      {file && <Preview file={file} settings={settings} change={setSettings} />}
+      <label className="field">
+        <span>Collection</span>
+        <input
+          autoCapitalize="off"
+          spellCheck={false}
+          value={shownName}
+          onChange={({ target }) => setName(target.value)}
+        />
+      </label>
+      {file && (
+        <Preview
+          key={JSON.stringify([file.name, file.size, file.lastModified])}
+          collection={name}
+          file={file}
+          settings={settings}
+          change={setSettings}
+        />
+      )}
       <SettingFields settings={settings} change={setSettings} />
       <label className="field">
         <span>Existing documents</span>
@@ -118,11 +128,17 @@ function SettingFields({ settings, change }: SettingProps): ReactNode {
   );
 }
 
-function Preview({ file, settings, change }: SettingProps & { readonly file: File }): ReactNode {
-  const read = async () => (await import('./import-file.js')).previewOf(file, optionsOf(settings));
-  const { value, error } = useLive(read, [file.name, file.size, file.lastModified, settings], NEVER_MS);
+function Preview({ collection, file, settings, change }: SettingProps & { collection: string; file: File }): ReactNode {
+  const { db } = useClient();
+  // The last preview stays beside an error, because its menus may be the way to mend that.
+  const [value, setValue] = useState<Records>();
+  const read = async () =>
+    (await import('./import-file.js')).previewOf(db.collection(collection), file, optionsOf(settings));
+  const { value: latest, error } = useLive(read, [collection, settings], NEVER_MS);
+  if (latest !== undefined && latest !== value) setValue(latest);
   // The form's own alert follows an attempt to import.
-  if (value === undefined) return error === undefined ? <Loading /> : <Problem error={error} role="status" />;
+  const problem = <Problem error={error} role="status" />;
+  if (value === undefined) return error === undefined ? <Loading /> : problem;
   const title = ({ name, type }: { name: string; type: string }): ReactNode => (
     <>
       {name}
@@ -155,6 +171,7 @@ function Preview({ file, settings, change }: SettingProps & { readonly file: Fil
           </tr>
         ))}
       </Grid>
+      {problem}
       {value.notes.map((note) => (
         <p key={note} className="note">
           {note}

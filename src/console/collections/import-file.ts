@@ -19,13 +19,23 @@ interface ImportOptions extends RecordOptions {
   readonly onProgress: (share: number) => void;
 }
 
-interface Preview {
+export interface Preview {
   readonly columns: ColumnSummary['columns'];
   readonly records: readonly FileRecord[];
   readonly notes: readonly string[];
 }
 
-export async function previewOf(file: Blob, options: RecordOptions): Promise<Preview> {
+/** A file follows the types of the documents that the collection has. */
+async function withTarget<Options extends RecordOptions>(collection: Collection, options: Options): Promise<Options> {
+  const target = await sampleTarget(
+    (limit) => collection.find({ limit, scan: true }),
+    async (prefix) => (await collection.keys(prefix, { limit: 1 }))[0],
+  );
+  return { ...options, target };
+}
+
+export async function previewOf(collection: Collection, file: Blob, given: RecordOptions): Promise<Preview> {
+  const options = await withTarget(collection, given);
   const [columns, notes] = [new ColumnSummary(), [] as string[]];
   let first: readonly FileRecord[] = [];
   for await (first of recordsIn(file, options, columns, notes)) break;
@@ -50,25 +60,24 @@ async function* recordsIn(
 
 /** Returns a summary for the user. */
 export async function importFile(collection: Collection, file: Blob, given: ImportOptions): Promise<string> {
-  const target = await sampleTarget(
-    (limit) => collection.find({ limit, scan: true }),
-    async (prefix) => (await collection.keys(prefix, { limit: 1 }))[0],
-  );
-  const options = { ...given, target };
+  const options = await withTarget(collection, given);
+  const { signal } = options;
   const [columns, notes] = [new ColumnSummary(), [] as string[]];
   let [total, imported, existing] = [0, 0, 0];
   for await (const records of recordsIn(file, options, columns, notes)) {
-    options.signal.throwIfAborted();
+    signal.throwIfAborted();
     total += records.length;
   }
   const write = async ({ id, doc }: FileRecord): Promise<void> => {
-    if (!options.replaces && (await collection.get(id)) !== undefined) return void existing++;
-    await collection.set(id, fromJson(doc) as AnyDocument);
+    if (!options.replaces && (await collection.get(id, { signal })) !== undefined) return void existing++;
+    await collection.set(id, fromJson(doc) as AnyDocument, { signal });
     imported++;
   };
   for await (const records of readRecords(chunksOf(file), options)) {
-    if (options.signal.aborted) break;
-    for (const [i, result] of (await Promise.allSettled(records.map(write))).entries())
+    const results = await Promise.allSettled(records.map(write));
+    if (signal.aborted)
+      return `The import was cancelled after ${count(imported)} of ${count(total)} records. Those that were on their way may be imported too.`;
+    for (const [i, result] of results.entries())
       if (result.status === 'rejected')
         throw new Error(
           `line ${records[i]?.line}: ${reasonOf(result.reason)}. ${count(imported)} records are imported; it is safe to repeat the import`,
@@ -81,7 +90,7 @@ export async function importFile(collection: Collection, file: Blob, given: Impo
   );
   const kept = existing === 0 ? '' : `; ${count(existing)} existed and were kept`;
   return [
-    `Imported ${count(imported)} of ${count(total)} records${kept}.`,
+    `Imported ${count(imported)} of ${count(total)} ${total === 1 ? 'record' : 'records'}${kept}.`,
     `Columns: ${columns.toString()}.`,
     ...notes,
   ].join(' ');

@@ -3,7 +3,8 @@ import { type ReactNode, useState } from 'react';
 import { count } from '../format.js';
 import { useClient, useLive } from '../ui/hooks.js';
 import { go, hrefOf, type Params } from '../ui/route.js';
-import { COMPARISONS, conditionsIn, filtersIn } from './filters.js';
+import type { DocumentSource } from './document-source.js';
+import { COMPARISONS, filtersIn, withFilter } from './filters.js';
 
 export function QueryBar({
   params,
@@ -16,9 +17,7 @@ export function QueryBar({
   const [comparison, setComparison] = useState('eq');
   const [text, setText] = useState('');
   const add = (): void => {
-    // Both would be the one list of allowed values that a field can have.
-    const replaced = comparison === 'eq' || comparison === 'in' ? { [`${field}:eq`]: '', [`${field}:in`]: '' } : {};
-    go('collections', { ...params, ...replaced, [`${field}:${comparison}`]: text || '""' });
+    go('collections', withFilter(params, { field, comparison, text }));
     setField('');
     setText('');
   };
@@ -68,7 +67,7 @@ export function QueryBar({
 
 function Chips({ params }: { readonly params: Params }): ReactNode {
   const chips = filtersIn(params).map((each) => [
-    `${each.field}:${each.comparison}`,
+    each.name,
     `${each.field} ${COMPARISONS[each.comparison]} ${each.text}`,
   ]);
   if (params['order'] !== undefined) chips.push(['order', `order: ${params['order']}`]);
@@ -84,11 +83,19 @@ function Chips({ params }: { readonly params: Params }): ReactNode {
   );
 }
 
-export function Plan({ name, params, query }: { name: string; params: Params; query: object | undefined }): ReactNode {
+interface PlanProps {
+  readonly source: DocumentSource;
+  /** The conditions alone, and the whole query of the page. */
+  readonly counted: object;
+  readonly query: object | undefined;
+}
+
+export function Plan({ source, counted, query }: PlanProps): ReactNode {
   const { db } = useClient();
-  const counted = { where: conditionsIn(params), scan: params['scan'] !== undefined };
-  const { value: total } = useLive(async () => db.collection(name).count(counted), [name, params], 3000);
-  const { value: plan } = useLive(async () => query && db.collection(name).explain({ ...query }), [name, query], 3000);
+  const { name, isWhole } = source;
+  const { value: total } = useLive(() => source.count(counted), [name, counted], 3000);
+  const explain = async () => (query && isWhole ? db.collection(name).explain({ ...query }) : undefined);
+  const { value: plan } = useLive(explain, [name, query], 3000);
   return (
     <p className="tags" data-plan="">
       {total !== undefined && (

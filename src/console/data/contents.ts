@@ -1,7 +1,9 @@
 /** Reads a key in the form that suits its type: a table, a value or a single figure. */
-import type { Database } from '../../client/index.js';
-import { count, dateAndTime } from '../format.js';
-import { setField } from './edits.js';
+import type { Database, KeySettings } from '../../client/index.js';
+import type { Write } from '../editing/save.js';
+import { fieldsWrite } from '../editing/writes.js';
+import { count, dateAndTime, reasonOf } from '../format.js';
+import { readLine } from './key-values.js';
 
 export const PAGE_ROWS = 50;
 /** Sets and maps can only be read whole. */
@@ -9,12 +11,14 @@ const MAX_ELEMENTS = 10_000;
 
 export interface Row {
   readonly cells: readonly unknown[];
+  /** Reads the last cell again; undefined if the row is gone. */
+  readonly read?: () => Promise<unknown>;
   /** Replaces the last cell. */
-  readonly set?: (value: unknown) => Promise<unknown>;
-  readonly remove?: () => Promise<unknown>;
+  readonly set?: (value: unknown) => Promise<Write> | Write;
+  readonly remove?: Write;
 }
 
-export interface Content {
+interface Content {
   readonly titles?: readonly string[];
   readonly rows?: readonly Row[];
   /** The number of rows on all pages. */
@@ -23,12 +27,35 @@ export interface Content {
   readonly note?: string;
 }
 
+export interface ShownKey extends Content {
+  readonly name: string;
+  readonly type: string;
+  /** The value on one line. */
+  readonly line: string;
+  readonly ttl: number;
+  readonly settings: KeySettings | undefined;
+  /** The number of rows on earlier pages. */
+  readonly from: number;
+}
+
+/** Null if there is no such key. */
+export async function readKey(db: Database, name: string, from: number): Promise<ShownKey | null> {
+  const ttl = await db.ttl(name);
+  if (ttl === undefined) return null;
+  const [type, line] = await readLine(db, name);
+  // A key that cannot be shown can still be deleted.
+  const content = CONTENTS[type]?.(db, name, from, from + PAGE_ROWS).catch((cause: unknown) => ({
+    note: reasonOf(cause),
+  }));
+  return { name, type, line, ttl, from, settings: await db.settings(name), ...(await content) };
+}
+
 type Read = (db: Database, key: string, from: number, to: number) => Promise<Content>;
 
 const SHARES = [0, 0.5, 0.9, 0.99, 1];
 
 /** Other types are a single figure. */
-export const CONTENTS: Readonly<Record<string, Read>> = {
+const CONTENTS: Readonly<Record<string, Read>> = {
   register: async (db, key) => ({ value: await db.register(key).get() }),
   doc: async (db, key) => ({ value: await db.doc(key).json() }),
   async map(db, key, from, to) {
@@ -36,23 +63,32 @@ export const CONTENTS: Readonly<Record<string, Read>> = {
     if (size > MAX_ELEMENTS) return tooLarge(size);
     const rows = (await map.entries()).slice(from, to).map(([field, value]): Row => ({
       cells: [field, value],
-      set: (next) => setField(db, key, field, next),
-      remove: () => map.delete(field),
+      read: () => map.get(field),
+      set: (next) => fieldsWrite(db, key, { [field]: next }),
+      remove: (tx) => tx.map(key).delete(field),
     }));
     return { titles: ['field', 'value'], rows, size };
   },
   async set(db, key, from, to) {
     const [set, size] = [db.set(key), await db.set(key).size()];
     if (size > MAX_ELEMENTS) return tooLarge(size);
-    const page = (await set.values()).toSorted().slice(from, to);
-    return { titles: ['element'], rows: page.map((each) => ({ cells: [each], remove: () => set.delete(each) })), size };
+    const rows = (await set.values())
+      .toSorted()
+      .slice(from, to)
+      .map((element): Row => ({
+        cells: [element],
+        read: async () => ((await set.has(element)) ? element : undefined),
+        remove: (tx) => tx.set(key).delete(element),
+      }));
+    return { titles: ['element'], rows, size };
   },
   async sorted(db, key, from, to) {
     const sorted = db.sorted(key);
     const rows = (await sorted.top(to)).slice(from).map(({ member, score }, i): Row => ({
       cells: [from + i + 1, member, score],
-      set: (next) => sorted.set(member, next as number),
-      remove: () => sorted.delete(member),
+      read: () => sorted.score(member),
+      set: (next) => (tx) => tx.sorted(key).set(member, next as number),
+      remove: (tx) => tx.sorted(key).delete(member),
     }));
     return { titles: ['place', 'member', 'score'], rows, size: await sorted.size() };
   },
@@ -60,15 +96,20 @@ export const CONTENTS: Readonly<Record<string, Read>> = {
     const list = db.list(key);
     const rows = (await list.range(from, to)).map(({ id, value }, i): Row => ({
       cells: [from + i, value],
-      set: (next) => list.set(id, next),
-      remove: () => list.delete(id),
+      read: () => list.get(id),
+      set: (next) => (tx) => tx.list(key).set(id, next),
+      remove: (tx) => tx.list(key).delete(id),
     }));
     return { titles: ['index', 'value'], rows, size: await list.size() };
   },
   async stream(db, key, from, to) {
     const stream = db.stream(key);
     const newest = (await stream.last(to)).toReversed();
-    const rows = newest.slice(from).map(({ id, value }) => ({ cells: [id, value], remove: () => stream.delete(id) }));
+    const rows = newest.slice(from).map(({ id, value }): Row => ({
+      cells: [id, value],
+      read: () => stream.get(id),
+      remove: (tx) => tx.stream(key).delete(id),
+    }));
     return { titles: ['id', 'value'], rows, size: await stream.size() };
   },
   async log(db, key, from, to) {

@@ -2,27 +2,25 @@
 import { type ReactNode, useEffect, useState } from 'react';
 import { formatSeconds } from '../../base/units.js';
 import { brief } from '../format.js';
-import { FormDialog } from '../ui/form.js';
+import { type Form, FormDialog } from '../ui/form.js';
 import { useClient, useLive } from '../ui/hooks.js';
 import { go, hrefOf, type Params } from '../ui/route.js';
 import { Pager, Problem } from '../ui/widgets.js';
 import { PAGE_ROWS } from './contents.js';
-import { type Edit, EDITS } from './edits.js';
+import { type Change, CHANGES } from './edits.js';
 import { readLine } from './key-values.js';
 import { KeyView } from './key-view.js';
-import { prefixesIn, rootsOf } from './prefixes.js';
+import { prefixesIn } from './prefixes.js';
+import { readableKeys } from './readable-keys.js';
 
 export function DataPage({ params }: { readonly params: Params }): ReactNode {
-  const roots = rootsOf(useClient().permissions);
-  const { prefix = roots[0] ?? '', key } = params;
+  const { prefix = '', key } = params;
   return (
     <div className="browser">
       <aside className="card" data-secondary={key !== undefined}>
         <h2>Prefixes</h2>
         <ul className="tree">
-          {roots.map((root) => (
-            <Branch key={root} prefix={root} parent="" chosen={prefix} />
-          ))}
+          <Branch prefix="" parent="" chosen={prefix} />
         </ul>
       </aside>
       {key === undefined ? (
@@ -48,9 +46,9 @@ function Branch({ prefix, parent, chosen }: Readonly<Record<'prefix' | 'parent' 
 }
 
 function Branches({ parent, chosen }: Readonly<Record<'parent' | 'chosen', string>>): ReactNode {
-  const { db } = useClient();
+  const list = readableKeys.bind(undefined, useClient());
   const [budget, setBudget] = useState(30);
-  const { value } = useLive(() => prefixesIn(db, parent, /[:/]/, budget), [parent, budget], 5000);
+  const { value } = useLive(() => prefixesIn(list, parent, /[:/]/, budget), [parent, budget], 5000);
   return (
     <ul>
       {[...(value?.found.keys() ?? [])].map((prefix) => (
@@ -103,10 +101,11 @@ function Keys({ prefix }: { readonly prefix: string }): ReactNode {
 }
 
 function KeyList({ prefix }: { readonly prefix: string }): ReactNode {
-  const { db } = useClient();
+  const client = useClient();
+  const { db } = client;
   const [cursors, turn] = useState<readonly string[]>([]);
   const { value: page, error } = useLive(async () => {
-    const keys = await db.keys(prefix, { limit: PAGE_ROWS + 1, after: cursors.at(-1) ?? '' });
+    const keys = await readableKeys(client, prefix, { limit: PAGE_ROWS + 1, after: cursors.at(-1) ?? '' });
     const rows = keys.slice(0, PAGE_ROWS).map(async (key) => {
       const [[type, line], ttl = Infinity] = await Promise.all([readLine(db, key), db.ttl(key)]);
       return { key, type, line, ttl };
@@ -159,20 +158,24 @@ function KeyList({ prefix }: { readonly prefix: string }): ReactNode {
 function NewKey({ prefix, close }: { readonly prefix: string; readonly close: () => void }): ReactNode {
   const { db } = useClient();
   const [type, setType] = useState('register');
-  const edit = EDITS[type]?.[0] as Edit;
-  const create = async ([name, ...values]: readonly unknown[]): Promise<void> => {
+  const change = CHANGES[type]?.[0] as Change;
+  const create: Form['submit'] = async ([name, ...values], { save }) => {
     const key = name as string;
-    if ((await db.ttl(key)) !== undefined) throw new Error('this key exists; open it to change it');
-    await edit.apply(db, key, ...values);
+    await save({
+      key,
+      seen: undefined,
+      read: () => db.settings(key),
+      prepare: () => change.prepare(db, key, ...values),
+    });
     go('data', { prefix, key });
   };
   // A bounded counter is created with its bounds, by the application.
-  const types = Object.keys(EDITS).filter((name) => name !== 'bounded');
+  const types = Object.keys(CHANGES).filter((name) => name !== 'bounded');
   return (
     <FormDialog
       title="New key"
       action="Create"
-      inputs={[{ label: 'Key', kind: 'line', initial: prefix }, ...edit.inputs]}
+      inputs={[{ label: 'Key', kind: 'line', initial: prefix }, ...change.inputs]}
       submit={create}
       close={close}
     >

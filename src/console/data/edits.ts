@@ -1,44 +1,52 @@
 /** The changes that the console offers for the keys of each type. The first one also creates a key. */
 import type { Database } from '../../client/index.js';
+import type { Write } from '../editing/save.js';
+import { fieldsWrite, registerWrite } from '../editing/writes.js';
 import type { Input } from '../ui/form.js';
 
-export interface Edit {
+export interface Change {
   readonly label: string;
   readonly inputs: readonly Input[];
-  apply(db: Database, key: string, ...values: readonly unknown[]): Promise<unknown>;
+  prepare(db: Database, key: string, ...values: readonly unknown[]): Promise<Write>;
+  /** Reads the value that the change replaces: that of the key, or of the element that the first input names. */
+  replaced?(db: Database, key: string, element: string): Promise<unknown>;
 }
 
 const VALUE: Input = { label: 'Value', kind: 'value' };
 const AMOUNT: Input = { label: 'Amount', kind: 'number' };
 const ELEMENT: Input = { label: 'Element', kind: 'line' };
 
-function method(type: string, name: string, label: string, ...inputs: readonly Input[]): Edit {
-  return { label, inputs, apply: async (db, key, ...values) => db.open(type, key)[name]?.(...values) };
+function method(type: string, name: string, label: string, ...inputs: readonly Input[]): Change {
+  const prepare = async (db: Database, key: string, ...values: readonly unknown[]): Promise<Write> => {
+    const { scale, bucket } = (await db.settings(key)) ?? {};
+    const options = type === 'window' ? { scale, bucket } : type === 'counter' ? { scale } : {};
+    return (tx) => {
+      const handle = tx.open<Record<string, (...given: unknown[]) => Promise<void>>>(type, key, options);
+      handle[name]?.(...values);
+    };
+  };
+  return { label, inputs, prepare };
 }
 
 /** Gauges and presences belong to the sessions of clients, and docs need the library of their application. */
-export const EDITS: Readonly<Record<string, readonly Edit[]>> = {
-  register: [
+export const CHANGES: Readonly<Record<string, readonly Change[]>> = {
+  register: [{ label: 'Edit', inputs: [VALUE], prepare: registerWrite, replaced: (db, key) => db.register(key).get() }],
+  counter: [method('counter', 'increment', 'Add', { ...AMOUNT, hint: 'a negative number subtracts' })],
+  map: [
     {
-      label: 'Edit',
-      inputs: [VALUE],
-      async apply(db, key, value) {
-        // Without a `ttl`, the write would remove the expiry of the key. With one, it needs the permission to delete.
-        const ttl = (await db.ttl(key)) ?? Infinity;
-        await db.register(key).set(value, ttl === Infinity ? {} : { ttl });
-      },
+      label: 'Set field',
+      inputs: [{ label: 'Field', kind: 'line' }, VALUE],
+      prepare: (db, key, field: string, value) => fieldsWrite(db, key, { [field]: value }),
+      replaced: (db, key, field) => db.map(key).get(field),
     },
   ],
-  counter: [
-    {
-      label: 'Add',
-      inputs: [{ ...AMOUNT, hint: 'a negative number subtracts' }],
-      apply: async (db, key, n: number) => db.counter(key, await optionsOf(db, key)).increment(n),
-    },
-  ],
-  map: [{ label: 'Set field', inputs: [{ label: 'Field', kind: 'line' }, VALUE], apply: setField }],
   set: [method('set', 'add', 'Add', ELEMENT)],
-  sorted: [method('sorted', 'set', 'Set score', { label: 'Member', kind: 'line' }, { label: 'Score', kind: 'number' })],
+  sorted: [
+    {
+      ...method('sorted', 'set', 'Set score', { label: 'Member', kind: 'line' }, { label: 'Score', kind: 'number' }),
+      replaced: (db, key, member) => db.sorted(key).score(member),
+    },
+  ],
   list: [method('list', 'append', 'Append', VALUE), method('list', 'prepend', 'Prepend', VALUE)],
   stream: [method('stream', 'append', 'Append', VALUE)],
   log: [method('log', 'append', 'Append', VALUE)],
@@ -49,30 +57,9 @@ export const EDITS: Readonly<Record<string, readonly Edit[]>> = {
     method('bounded', 'raiseMax', 'Raise max', { label: 'Max', kind: 'number' }),
     method('bounded', 'lowerMin', 'Lower min', { label: 'Min', kind: 'number' }),
   ],
-  window: [
-    {
-      label: 'Add',
-      inputs: [AMOUNT],
-      apply: async (db, key, n: number) => db.window(key, await optionsOf(db, key)).add(n),
-    },
-  ],
+  window: [method('window', 'add', 'Add', AMOUNT)],
   unique: [method('unique', 'add', 'Add', ELEMENT)],
   quantiles: [method('quantiles', 'add', 'Add', AMOUNT)],
   top: [method('top', 'add', 'Add', ELEMENT, AMOUNT)],
   peak: [method('peak', 'report', 'Report', AMOUNT)],
 };
-
-async function optionsOf(db: Database, key: string): Promise<object> {
-  const { scale, bucket } = (await db.settings(key)) ?? {};
-  return { scale, bucket };
-}
-
-/** A field that is a counter or a flag keeps its type. */
-export async function setField(db: Database, key: string, field: string, value: unknown): Promise<void> {
-  const map = db.map(key);
-  const type = await map.type(field);
-  if (type === 'counter' && typeof value === 'number')
-    return map.increment(field, value - ((await map.get<number>(field)) ?? 0));
-  if (type === 'flag' && typeof value === 'boolean') return value ? map.enable(field) : map.disable(field);
-  return map.set(field, value);
-}

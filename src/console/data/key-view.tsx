@@ -1,33 +1,23 @@
 /** One key, live, with the changes that its type and the permissions allow. */
 import { type ReactNode, useState } from 'react';
-import { asJson, brief, count, reasonOf } from '../format.js';
+import { useSaving } from '../editing/saving.js';
+import { asJson, count, textOf } from '../format.js';
 import { type Form, useForm } from '../ui/form.js';
-import { useAction, useClient, useLive } from '../ui/hooks.js';
+import { useClient, useLive } from '../ui/hooks.js';
 import { Grid, Pager, Problem } from '../ui/widgets.js';
-import { type Content, CONTENTS, PAGE_ROWS, type Row } from './contents.js';
-import { type Edit, EDITS } from './edits.js';
-import { readLine } from './key-values.js';
+import { PAGE_ROWS, readKey, type ShownKey } from './contents.js';
+import { CHANGES } from './edits.js';
+import { changeForm, deletionForm, expiryForm, rowForm, rowRemovalForm } from './key-forms.js';
 import { SingleWindow } from '../board/window-plot.js';
 import { formatDuration, formatSeconds } from '../../base/units.js';
 import type { KeySettings } from '../../client/index.js';
-
-const MAX_SHOWN_CHARACTERS = 100_000;
 
 export function KeyView({ name, back }: { readonly name: string; readonly back: string }): ReactNode {
   const { db } = useClient();
   const [cursors, turn] = useState<readonly number[]>([]);
   const [dialog, open] = useForm();
   const from = cursors.at(-1) ?? 0;
-  const { value: shown, error } = useLive(async () => {
-    const ttl = await db.ttl(name);
-    if (ttl === undefined) return null;
-    const [type, line] = await readLine(db, name);
-    // A key that cannot be shown can still be deleted.
-    const content = CONTENTS[type]?.(db, name, from, from + PAGE_ROWS).catch((cause: unknown): Content => ({
-      note: reasonOf(cause),
-    }));
-    return { type, line, ttl, settings: await db.settings(name), ...(await content) };
-  }, [name, from]);
+  const { value: shown, error } = useLive(() => readKey(db, name, from), [name, from]);
   return (
     <section className="card" data-view="key">
       <a className="back" href={back}>
@@ -48,10 +38,10 @@ export function KeyView({ name, back }: { readonly name: string; readonly back: 
               {shown.ttl === Infinity ? 'never expires' : `expires in ${formatSeconds(Math.ceil(shown.ttl / 1000))}`}
             </span>
           </p>
-          <KeyActions name={name} type={shown.type} value={shown.value} open={open} back={back} />
+          <KeyActions shown={shown} open={open} back={back} />
           {shown.value !== undefined && <pre className="value">{textOf(shown.value)}</pre>}
           {shown.value === undefined && shown.rows === undefined && <output className="figure">{shown.line}</output>}
-          {shown.rows && <Rows name={name} content={shown} open={open} />}
+          {shown.rows && <Rows shown={shown} open={open} />}
           {shown.settings?.type === 'window' && <SingleWindow name={name} {...shown.settings} />}
           <p className="note">{shown.note}</p>
           <Pager
@@ -73,96 +63,43 @@ function settingsTexts(all: KeySettings): string[] {
   );
 }
 
-function textOf(value: unknown): string {
-  const text = typeof value === 'string' ? value : asJson(value, 2);
-  return text.length > MAX_SHOWN_CHARACTERS ? `${text.slice(0, MAX_SHOWN_CHARACTERS)} …` : text;
-}
-
 interface Props {
-  readonly name: string;
+  readonly shown: ShownKey;
   readonly open: (form: Form) => void;
 }
 
-function KeyActions({
-  name,
-  type,
-  value,
-  open,
-  back,
-}: Props & { type: string; value: unknown; back: string }): ReactNode {
+function KeyActions({ shown, open, back }: Props & { readonly back: string }): ReactNode {
   const { db, permissions } = useClient();
-  const { run, error } = useAction();
+  const { run, refusal } = useSaving();
+  const { name, type } = shown;
   const mayWrite = permissions.allows('write', name);
   // Gauges and presences end with the sessions of their clients.
   const mayDelete = permissions.allows('delete', name) && type !== 'gauge' && type !== 'presence';
-  const change = (edit: Edit): void => {
-    if (edit.inputs.length === 0) return run(() => edit.apply(db, name));
-    const inputs = edit.inputs.map((input) => ({ ...input, initial: value }));
-    const submit = async (given: readonly unknown[]): Promise<void> => {
-      // An untouched value must not replace a newer one.
-      if (given[0] === value) return;
-      if ((await db.ttl(name)) === undefined) throw new Error('the key has expired or was deleted meanwhile');
-      await edit.apply(db, name, ...given);
-    };
-    open({ title: `${edit.label}: ${name}`, inputs, submit });
-  };
-  const expire = async (text: string): Promise<void> => {
-    if (text === '') return db.persist(name);
-    // A bare number would mean milliseconds, and delete the key at once.
-    if (!Number.isNaN(Number(text))) throw new TypeError(`add a unit, as in ${text}s, ${text}min or ${text}h`);
-    return db.expire(name, text);
-  };
-  const expiry: Form = {
-    title: `Expiry of ${name}`,
-    inputs: [{ label: 'Expires in', kind: 'line', hint: '30min, 1h30m or 7d; empty for never' }],
-    submit: ([text]) => expire((text as string).trim()),
-  };
-  const removal: Form = {
-    title: `Delete ${name}`,
-    note: 'The key and its value are removed in all regions. This cannot be undone.',
-    action: 'Delete',
-    inputs: [],
-    async submit() {
-      await db.delete(name);
-      location.hash = back;
-    },
-  };
+  const begin = (form: Form): void => (form.inputs.length > 0 ? open(form) : run((saver) => form.submit([], saver)));
   return (
     <>
       <div className="toolbar">
         {mayWrite &&
-          EDITS[type]?.map((edit) => (
-            <button key={edit.label} onClick={() => change(edit)}>
-              {edit.label}
+          CHANGES[type]?.map((change) => (
+            <button key={change.label} onClick={() => begin(changeForm(db, shown, change))}>
+              {change.label}
             </button>
           ))}
-        {mayDelete && <button onClick={() => open(expiry)}>Expire</button>}
+        {mayDelete && <button onClick={() => open(expiryForm(db, shown))}>Expire</button>}
         {mayDelete && (
-          <button className="danger" onClick={() => open(removal)}>
+          <button className="danger" onClick={() => open(deletionForm(db, shown, back))}>
             Delete key
           </button>
         )}
       </div>
-      <Problem error={error} />
+      {refusal}
     </>
   );
 }
 
-function Rows({ name, content: { titles = [], rows = [] }, open }: Props & { content: Content }): ReactNode {
+function Rows({ shown, open }: Props): ReactNode {
+  const { name, titles = [], rows = [] } = shown;
   const mayWrite = useClient().permissions.allows('write', name);
-  const edit = ({ cells, set }: Row): void =>
-    open({
-      title: `Edit ${brief(cells.at(-2))}`,
-      inputs: [{ label: 'Value', kind: titles.at(-1) === 'score' ? 'number' : 'value', initial: cells.at(-1) }],
-      submit: async ([value]) => value === cells.at(-1) || set?.(value),
-    });
-  const remove = (row: Row): void =>
-    open({
-      title: `Remove ${row.cells.map(brief).join(' · ')}`,
-      action: 'Remove',
-      inputs: [],
-      submit: async () => row.remove?.(),
-    });
   return (
     <Grid titles={[...titles, '']}>
       {rows.map((row, i) => (
@@ -174,12 +111,12 @@ function Rows({ name, content: { titles = [], rows = [] }, open }: Props & { con
           ))}
           <td className="row-actions">
             {mayWrite && row.set && (
-              <button className="link" onClick={() => edit(row)}>
+              <button className="link" onClick={() => open(rowForm(shown, row))}>
                 Edit
               </button>
             )}
             {mayWrite && row.remove && (
-              <button className="link" onClick={() => remove(row)}>
+              <button className="link" onClick={() => open(rowRemovalForm(shown, row))}>
                 Remove
               </button>
             )}

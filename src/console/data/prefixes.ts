@@ -1,7 +1,6 @@
 /** Finds the prefixes of keys with a skip scan, so a prefix costs at most one request however many keys it has. */
 import { compareUtf8 } from '../../base/text-order.js';
-import type { Database } from '../../client/index.js';
-import type { Permissions } from '../../node/access/permissions.js';
+import type { KeyPage } from './readable-keys.js';
 
 const PAGE_KEYS = 500;
 
@@ -13,7 +12,7 @@ export interface Prefixes {
 
 /** The prefixes from `parent` to the next separator. @param budget limits both the prefixes and the requests */
 export async function prefixesIn(
-  db: Pick<Database, 'keys'>,
+  list: (prefix: string, page: KeyPage) => Promise<string[]>,
   parent: string,
   separator: RegExp,
   budget: number,
@@ -21,7 +20,7 @@ export async function prefixesIn(
   const found = new Map<string, string>();
   let after = '';
   for (let i = 0; i < budget; i++) {
-    const keys = await db.keys(parent, { after, limit: PAGE_KEYS });
+    const keys = await list(parent, { after, limit: PAGE_KEYS });
     for (const key of keys) {
       after = key;
       const end = key.slice(parent.length).search(separator);
@@ -35,9 +34,4 @@ export async function prefixesIn(
     if (keys.length < PAGE_KEYS) return { found, isComplete: true };
   }
   return { found, isComplete: false };
-}
-
-/** The shortest prefixes whose keys may be listed; only the empty one if all may. */
-export function rootsOf({ readablePrefixes: all }: Permissions): string[] {
-  return [...new Set(all)].filter((prefix) => !all.some((other) => other !== prefix && prefix.startsWith(other)));
 }

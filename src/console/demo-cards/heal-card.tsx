@@ -7,10 +7,17 @@ import type { ReactNode } from 'react';
 import { formatBytes } from '../../base/units.js';
 import type { Direction, HealReport } from '../../cli/demo/demo-state.js';
 import { count, lag } from '../format.js';
-import { Bar, Card, StackingTable } from '../ui/cards.js';
+import { Bar, Card, Glossary, StackingTable } from '../ui/cards.js';
 import type { DemoProps } from './regions-card.js';
 
 const TITLES = ['from → to', 'missing writes', 'cells', 'frames', 'sent', 'one by one'] as const;
+
+const WORDS = {
+  'missing writes': 'The writes of clients in the first region that the second one lacked when the cut was healed.',
+  cells: 'The keys, fields and elements that were sent. Each is sent once, however often it was written.',
+  frames: 'The messages that carried these cells.',
+  sent: 'All bytes on this link while the regions caught up.',
+};
 
 const INTRO_TEXT =
   'Cut the regions in two, let both halves write, and heal the cut: each region then receives only the writes that it lacks, and this card shows how many bytes that took.';
@@ -50,8 +57,10 @@ function Report({ healed }: { readonly healed: HealReport }): ReactNode {
         {bar('the same writes, one by one', healed.bytesIfSentSingly)}
       </ul>
       <p className="note">
-        One by one: the bytes that the client sent for each write, without key names, once per region that lacked it.
+        One by one: the bytes that the client sent for each write, without key names, once per region that lacked it. A
+        region sends data even if none of its own writes are missing: it passes on those of others, and new ones.
       </p>
+      <Glossary words={WORDS} />
     </>
   );
 }

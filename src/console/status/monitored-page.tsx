@@ -2,14 +2,16 @@
  * Surrounds a page with the parts that follow `/status`: the health sentence and the head, which all pages have, and
  * the cards of single pages. During `merganser demo`, some cards also use the HTTP interface of the demo.
  */
-import { type ReactNode, useEffect, useState } from 'react';
+import { type ReactNode, useEffect, useMemo, useState } from 'react';
 import type { DemoState } from '../../cli/demo/demo-state.js';
+import { CutOffContext } from '../board/completeness.js';
 import { whenCallsExist } from '../call-centre.js';
 import { CallCentreBoard } from '../demo-cards/call-centre-board.js';
 import { HealCard } from '../demo-cards/heal-card.js';
 import { RegionsCard } from '../demo-cards/regions-card.js';
 import { Demo } from '../demo.js';
-import { verdictOn, withDelay } from '../health.js';
+import { cutOffFrom, verdictOn, withDelay } from '../health.js';
+import { reloadIfRefused } from '../login.js';
 import { remedyOf } from '../remedies.js';
 import { follow, type Status } from '../status.js';
 import { useClient } from '../ui/hooks.js';
@@ -47,7 +49,10 @@ export function MonitoredPage({ page, nav, children }: Props): ReactNode {
   const [hasCalls, setHasCalls] = useState(false);
   useEffect(() => {
     follow<Status>(STATUS_INTERVAL_MS, () => './status', {
-      show: (now, isSlow) => setNode((before) => ({ now, last: now ?? before?.last, isSlow })),
+      show(now, isSlow) {
+        setNode((before) => ({ now, last: now ?? before?.last, isSlow }));
+        if (now === undefined) void reloadIfRefused();
+      },
       showDelay: () => setNode((before) => before && { ...before, isSlow: true }),
     });
     // A subscription would time out while the node is unreachable, so it waits for an answer.
@@ -61,8 +66,10 @@ export function MonitoredPage({ page, nav, children }: Props): ReactNode {
   }, [db]);
   const status = node?.last;
   const demoProps = demo && demoState?.last && { demo, state: demoState.last, isStale: demoState.now === undefined };
+  const cutOff = demoState?.now && status ? cutOffFrom(status.region, demoState.now).join() : '';
+  const cutOffRegions = useMemo(() => cutOff.split(',').filter(Boolean), [cutOff]);
   return (
-    <>
+    <CutOffContext value={cutOffRegions}>
       {/* The page Cluster shows the node's own view, which is newer than the demo's last comparison. */}
       <Health node={node} demo={page === 'cluster' ? undefined : demoState?.now} />
       <Head status={status} />
@@ -93,7 +100,7 @@ export function MonitoredPage({ page, nav, children }: Props): ReactNode {
           </>
         )}
       </div>
-    </>
+    </CutOffContext>
   );
 }
 

@@ -1,8 +1,7 @@
 /** The dialog in which all changes are entered. It stays open with the input if the change is refused. */
 import { type ReactNode, useEffect, useRef, useState } from 'react';
+import { type Saver, useSaving } from '../editing/saving.js';
 import { type Draft, draftOf, valueOf } from './draft.js';
-import { useAction } from './hooks.js';
-import { Problem } from './widgets.js';
 
 export interface Input {
   readonly label: string;
@@ -20,7 +19,7 @@ export interface Form {
   readonly action?: string;
   readonly inputs: readonly Input[];
   /** An input that was not touched yields its initial value itself. */
-  readonly submit: (values: readonly unknown[]) => Promise<unknown>;
+  readonly submit: (values: readonly unknown[], saver: Saver) => Promise<unknown>;
 }
 
 type Props = Form & { readonly close: () => void; readonly children?: ReactNode };
@@ -28,10 +27,20 @@ type Props = Form & { readonly close: () => void; readonly children?: ReactNode 
 export function FormDialog({ title, note, action = 'Save', inputs, submit, close, children }: Props): ReactNode {
   const dialog = useRef<HTMLDialogElement>(null);
   const [drafts, setDrafts] = useState<Readonly<Record<string, Draft>>>({});
-  const { run, isBusy, error } = useAction();
+  const { run, isBusy, hasConflict, refusal } = useSaving();
   useEffect(() => dialog.current?.showModal(), []);
-  const save = async (): Promise<void> => {
-    await submit(inputs.map((input, i) => read(input, drafts[i + input.label])));
+  const isTouched = Object.keys(drafts).length > 0;
+  useEffect(() => {
+    // The browser asks before a reload drops what was typed.
+    const ask = (event: Event): void => void (isTouched && event.preventDefault());
+    addEventListener('beforeunload', ask);
+    return () => removeEventListener('beforeunload', ask);
+  }, [isTouched]);
+  const save = async (saver: Saver): Promise<void> => {
+    await submit(
+      inputs.map((input, i) => read(input, drafts[i + input.label])),
+      saver,
+    );
     close();
   };
   return (
@@ -53,13 +62,13 @@ export function FormDialog({ title, note, action = 'Save', inputs, submit, close
             change={(draft) => setDrafts({ ...drafts, [i + input.label]: draft })}
           />
         ))}
-        <Problem error={error} />
+        {refusal}
         <div className="buttons end">
           <button type="button" onClick={close}>
             Cancel
           </button>
           <button className="primary" disabled={isBusy}>
-            {action}
+            {hasConflict ? `${action} anyway` : action}
           </button>
         </div>
       </form>

@@ -2,10 +2,11 @@
 import { createContext, useContext, useEffect, useState } from 'react';
 import type { Database } from '../../client/index.js';
 import type { Permissions } from '../../node/access/permissions.js';
-import { reasonOf } from '../format.js';
 
-interface Client {
+export interface Client {
   readonly db: Database;
+  /** The address of the client's node, unless that has served the page. */
+  readonly node?: string | undefined;
   /** Decide what the page offers. The node checks each request itself. */
   readonly permissions: Permissions;
 }
@@ -66,7 +67,7 @@ export function useLive<T>(read: () => Promise<T>, inputs: readonly unknown[], p
 interface Action {
   readonly run: (work: () => Promise<unknown>) => void;
   readonly isBusy: boolean;
-  readonly error?: string;
+  readonly error?: unknown;
 }
 
 export function useAction(): Action {
@@ -77,7 +78,7 @@ export function useAction(): Action {
       await work();
       setState({ isBusy: false });
     } catch (error) {
-      setState({ isBusy: false, error: reasonOf(error) });
+      setState({ isBusy: false, error });
     }
     for (const refresh of refreshers) refresh();
   };

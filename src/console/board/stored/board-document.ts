@@ -109,6 +109,40 @@ function comparisonOf(given: unknown, { by }: TotalSpec): number | undefined {
   return ms;
 }
 
+/** The types whose tiles show one number. */
+const NUMBER_TYPES: readonly string[] = [
+  'counter',
+  'gauge',
+  'bounded',
+  'peak',
+  'unique',
+  'set',
+  'register',
+  'presence',
+  'window',
+];
+
+/**
+ * Why a part of a tile cannot apply to what the tile shows; undefined if all do.
+ * @param type of the tile's key, if it is known
+ */
+export function misfitOf(tile: TotalTile | KeyTile, type?: string): string | undefined {
+  const hasThreshold = (tile.warn ?? tile.alert) !== undefined;
+  if ('total' in tile) {
+    const isRanking = tile.total['values'] === undefined && !Array.isArray(tile.total['by']);
+    if (hasThreshold && tile.show === 'series') return 'a chart has no thresholds; give them to a tile with one figure';
+    if (hasThreshold && tile.show === 'rows' && isRanking && tile.value !== 'sum')
+      return 'these rows have only the value "sum" for a threshold; give "by" as a list to get a count too';
+    return undefined;
+  }
+  if (type === undefined) return undefined;
+  if ([tile.today, tile.span].filter((period) => period !== undefined).length !== (type === 'window' ? 1 : 0))
+    return 'a window needs either "today" or "span", and other keys take neither';
+  if ((hasThreshold || tile.unit !== undefined) && !NUMBER_TYPES.includes(type))
+    return `a unit or a threshold needs a single number, but "${tile.key}" is a ${type}`;
+  return undefined;
+}
+
 function optionalText(name: string, value: unknown): string | undefined {
   return value === undefined ? undefined : checkString(name, value);
 }

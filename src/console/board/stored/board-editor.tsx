@@ -2,9 +2,12 @@
 import { type ReactNode, useEffect, useState } from 'react';
 import { isPlainObject } from '../../../base/argument.js';
 import type { Database } from '../../../client/index.js';
+import { type Saver, useSaving } from '../../editing/saving.js';
+import { registerWrite } from '../../editing/writes.js';
 import { useAction, useClient } from '../../ui/hooks.js';
 import { go, type Params } from '../../ui/route.js';
 import { Loading, Problem } from '../../ui/widgets.js';
+import { checkBoard } from './board-check.js';
 import { type Board, BOARDS, readBoard } from './board-document.js';
 import { boardOfCollection, boardOfPrefix } from './first-board.js';
 import { BoardTiles } from './stored-board.js';
@@ -13,54 +16,88 @@ import { BoardTiles } from './stored-board.js';
 const PREVIEW_DELAY_MS = 400;
 const LINE_LENGTH = 130;
 
+interface Draft {
+  readonly name: string;
+  readonly text: string;
+  /** The stored board from which the draft began; null if there was none. */
+  readonly seen: string | null;
+}
+
+/** The tab keeps a draft until it is saved or discarded. */
+function useDraft(params: Params) {
+  const { db } = useClient();
+  const item = `merganser-draft ${JSON.stringify([params['key'], params['collection'], params['prefix']])}`;
+  const kept = sessionStorage.getItem(item);
+  const [draft, setDraft] = useState(() => (kept === null ? undefined : (JSON.parse(kept) as Draft)));
+  const { run, error } = useAction();
+  const begin = (): void => run(async () => setDraft(await firstDraft(db, params)));
+  useEffect(() => void (draft === undefined && begin()), []);
+  const change = (part: Partial<Draft>): void => {
+    const next = { ...draft, ...part } as Draft;
+    setDraft(next);
+    sessionStorage.setItem(item, JSON.stringify(next));
+  };
+  return { draft, error, isKept: kept !== null, change, begin, forget: () => sessionStorage.removeItem(item) };
+}
+
 export function BoardEditor({ params }: { readonly params: Params }): ReactNode {
   const { db } = useClient();
-  const { key, collection, prefix = '' } = params;
-  const [name, setName] = useState(key ?? BOARDS + (collection ?? (prefix.replace(/[/:]$/, '') || 'all')));
-  const [text, setText] = useState<string>();
+  const { draft, error, isKept, change, begin, forget } = useDraft(params);
   const [preview, setPreview] = useState<Board>();
-  const { run, isBusy, error } = useAction();
-  useEffect(() => run(async () => setText(await firstText(db, params))), []);
+  const { run, isBusy, hasConflict, refusal } = useSaving();
   useEffect(() => {
-    const timer = setTimeout(() => text !== undefined && setPreview(readBoard(text)), PREVIEW_DELAY_MS);
+    const timer = setTimeout(() => draft && setPreview(readBoard(draft.text)), PREVIEW_DELAY_MS);
     return () => clearTimeout(timer);
-  }, [text]);
-  if (text === undefined) return error === undefined ? <Loading /> : <Problem error={error} />;
-  const save = async (): Promise<void> => {
-    if (name !== key && (await db.settings(name)) !== undefined)
-      throw new Error(`"${name}" exists already; choose another key`);
-    await db.register(name).set(JSON.parse(text));
-    go('board', { key: name });
+  }, [draft?.text]);
+  if (draft === undefined) return error === undefined ? <Loading /> : <Problem error={error} />;
+  const { name: key, text, seen } = draft;
+  const submit = async ({ save }: Saver): Promise<void> => {
+    await checkBoard(db, text);
+    const known =
+      key === params['key']
+        ? { seen, read: () => storedText(db, key) }
+        : { seen: undefined, read: () => db.settings(key) };
+    await save({ key, ...known, wanted: text, prepare: () => registerWrite(db, key, JSON.parse(text)) });
+    forget();
+    go('board', { key });
   };
   return (
     <div className="own-board board-editor wide">
       <div className="board-head">
-        <input aria-label="Key of the board" value={name} onChange={({ target }) => setName(target.value)} />
+        <input aria-label="Key of the board" value={key} onChange={({ target }) => change({ name: target.value })} />
         <a href="./docs/start/boards.html" target="_blank" rel="noreferrer">
           Tiles, units and thresholds
         </a>
-        <button className="primary" disabled={isBusy} onClick={() => run(save)}>
-          Save
+        {isKept && <button onClick={() => (forget(), begin())}>Discard draft</button>}
+        <button className="primary" disabled={isBusy} onClick={() => run(submit)}>
+          {hasConflict ? 'Save anyway' : 'Save'}
         </button>
       </div>
-      <Problem error={error} />
+      {refusal}
       <textarea
         aria-label="Board as JSON"
         rows={16}
         spellCheck={false}
         value={text}
-        onChange={({ target }) => setText(target.value)}
+        onChange={({ target }) => change({ text: target.value })}
       />
       {preview && <BoardTiles board={preview} />}
     </div>
   );
 }
 
-async function firstText(db: Database, { key, collection, prefix = '' }: Params): Promise<string> {
-  if (key === undefined)
-    return jsonLines(await (collection === undefined ? boardOfPrefix(db, prefix) : boardOfCollection(db, collection)));
-  const stored = (await db.register(key).get()) ?? { tiles: [] };
-  return typeof stored === 'string' ? stored : jsonLines(stored);
+async function firstDraft(db: Database, { key, collection, prefix = '' }: Params): Promise<Draft> {
+  if (key !== undefined) {
+    const seen = await storedText(db, key);
+    return { name: key, text: seen ?? jsonLines({ tiles: [] }), seen };
+  }
+  const board = await (collection === undefined ? boardOfPrefix(db, prefix) : boardOfCollection(db, collection));
+  return { name: BOARDS + (collection ?? (prefix.replace(/[/:]$/, '') || 'all')), text: jsonLines(board), seen: null };
+}
+
+async function storedText(db: Database, key: string): Promise<string | null> {
+  const stored = await db.register(key).get();
+  return stored === undefined ? null : typeof stored === 'string' ? stored : jsonLines(stored);
 }
 
 /** JSON in which a short object, such as a tile, takes one line. */

@@ -26,6 +26,9 @@ export interface Verdict {
 /** A writer's clock may be this far ahead. A later time is shown as such, because its zone may be wrong. */
 const MAX_SKEW_SECONDS = 60;
 
+/** The most decimal places that `Intl` formats. */
+const MAX_DIGITS = 20;
+
 export const CURRENCIES: readonly string[] = Intl.supportedValuesOf('currency');
 
 export function checkStyle({ unit, warn, alert }: Readonly<Record<string, unknown>>): Style {
@@ -44,9 +47,14 @@ export function checkStyle({ unit, warn, alert }: Readonly<Record<string, unknow
 /** A text is shown as it is. */
 export type Shown = number | string | null | undefined;
 
-/** Converts a time to its age in seconds, if the unit asks for that. */
-export function shownValue(value: Shown, { unit }: Style, now: number | undefined): Shown {
-  if (unit !== 'since' || value === null || value === undefined || value === '–') return value;
+/** Redis clients store numbers as texts. */
+const DECIMAL = /^\s*[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?\s*$/i;
+
+/** Converts a time to its age in seconds, and the text of a number to that number, if the style asks for it. */
+export function shownValue(value: Shown, { unit, warn, alert }: Style, now: number | undefined): Shown {
+  if (value === null || value === undefined || value === '–' || value === '—') return value;
+  if (unit !== 'since')
+    return (unit ?? warn ?? alert) !== undefined && DECIMAL.test(`${value}`) ? Number(value) : value;
   const time = readTime(value, {})?.value;
   if (time === undefined || time.isLocal) return `${value} ${time === undefined ? 'is no time' : 'has no time zone'}`;
   if (now === undefined) return undefined;
@@ -54,38 +62,71 @@ export function shownValue(value: Shown, { unit }: Style, now: number | undefine
   return age < -MAX_SKEW_SECONDS ? `in ${clockText(-age)}` : Math.max(0, age);
 }
 
-export function figureText(value: Shown, { unit }: Style): string {
+/** A number gets so many digits that it lies on the same side of each threshold as its exact value. */
+export function figureText(value: Shown, style: Style): string {
   if (value === null || value === undefined) return '–';
   if (typeof value === 'string') return value;
-  if (unit === 'since' && value >= 2 * 86_400) return `${Math.floor(value / 86_400)} days`;
-  if (unit === 'percent') return `${(100 * value).toLocaleString('en-US', { maximumFractionDigits: 1 })} %`;
-  if (unit === 'seconds' || unit === 'since') return value < 0 ? `-${clockText(-value)}` : clockText(value);
-  if (unit !== undefined) return value.toLocaleString('en-US', { style: 'currency', currency: unit });
-  return value.toLocaleString(
-    'en-US',
-    Math.abs(value) < 1 ? { maximumSignificantDigits: 3 } : { maximumFractionDigits: 2 },
+  const exact = inUnit(value, style);
+  const limits = [style.warn, style.alert].flatMap((threshold) => Object.values(threshold ?? {}) as number[]);
+  return numberText(exact, style, (rounded) =>
+    limits.every((limit) => Math.sign(rounded - limit) === Math.sign(exact - limit)),
   );
 }
 
-/** `4.5 s`, `2:23 min` or `1:02:23 h`. */
-function clockText(exact: number): string {
-  const seconds = Math.round(exact);
-  if (seconds < 60) return `${Number(exact.toPrecision(2))} s`;
-  const [mm, ss] = [Math.floor(seconds / 60) % 60, seconds % 60].map((n) => `${n}`.padStart(2, '0'));
+/** In the unit of the thresholds, and without the error that arithmetic leaves in the last digits. */
+function inUnit(value: number, { unit }: Style): number {
+  const n = unit === 'percent' ? 100 * value : value;
+  return Number.isInteger(n) ? n : Number(n.toPrecision(15));
+}
+
+/** @param isFaithful whether a rounded number may stand for the exact one */
+function numberText(exact: number, { unit }: Style, isFaithful: (rounded: number) => boolean): string {
+  const days = Math.floor(exact / 86_400);
+  if (unit === 'since' && days >= 2 && isFaithful(86_400 * days)) return `${days} days`;
+  let digits = usualDigits(exact, unit);
+  while (digits < MAX_DIGITS && !isFaithful(Number(exact.toFixed(digits)))) digits++;
+  const rounded = Number(exact.toFixed(digits));
+  if (unit === 'seconds' || unit === 'since') return `${rounded < 0 ? '-' : ''}${clockText(Math.abs(rounded), digits)}`;
+  const currency = unit !== undefined && unit !== 'percent' && ({ style: 'currency', currency: unit } as const);
+  return (
+    rounded.toLocaleString('en-US', { ...currency, maximumFractionDigits: digits }) + (unit === 'percent' ? ' %' : '')
+  );
+}
+
+/** The decimal places that a figure has unless it is close to a threshold. */
+function usualDigits(n: number, unit: string | undefined): number {
+  const forSignificant = (digits: number): number =>
+    n === 0 ? 0 : Math.min(MAX_DIGITS, Math.max(0, digits - 1 - Math.floor(Math.log10(Math.abs(n)))));
+  if (unit === undefined) return Math.abs(n) < 1 ? forSignificant(3) : 2;
+  if (unit === 'percent') return 1;
+  if (unit === 'seconds' || unit === 'since') return forSignificant(2);
+  return (
+    new Intl.NumberFormat('en-US', { style: 'currency', currency: unit }).resolvedOptions().maximumFractionDigits ?? 2
+  );
+}
+
+/** `4.5 s`, `2:23 min` or `1:02:23 h`. @param digits the decimal places of the seconds */
+function clockText(seconds: number, digits = 0): string {
+  if (seconds < 60) return `${seconds} s`;
+  const [mm, ss] = [Math.floor(seconds / 60) % 60, Number((seconds % 60).toFixed(digits))].map(
+    (n) => `${n < 10 ? '0' : ''}${n}`,
+  );
   return seconds < 3600 ? `${Number(mm)}:${ss} min` : `${Math.floor(seconds / 3600)}:${mm}:${ss} h`;
 }
 
-/** Undefined without a value or thresholds. @param isWhole whether the value has the latest writes of all regions */
+/** Undefined without a value or thresholds. @param isWhole whether the value is complete and current */
 export function verdictOn(value: Shown, style: Style, isWhole: boolean): Verdict | undefined {
-  const { unit, warn, alert } = style;
-  if (typeof value !== 'number' || (warn ?? alert) === undefined) return undefined;
-  const divisor = unit === 'percent' ? 100 : 1;
+  const { warn, alert } = style;
+  if (value === null || value === undefined || value === '–' || value === '—' || (warn ?? alert) === undefined)
+    return undefined;
+  if (typeof value === 'string') return { mood: 'unknown', sign: '?', text: 'no number to compare' };
+  const limitText = (limit: number): string => numberText(limit, style, (rounded) => rounded === limit);
   for (const [{ above = Infinity, below = -Infinity } = {}, mood, sign] of [
     [alert, 'bad', '✕'],
     [warn, 'warn', '!'],
   ] as const) {
-    if (value > above / divisor) return { mood, sign, text: `above ${figureText(above / divisor, style)}` };
-    if (value < below / divisor) return { mood, sign, text: `below ${figureText(below / divisor, style)}` };
+    if (inUnit(value, style) > above) return { mood, sign, text: `above ${limitText(above)}` };
+    if (inUnit(value, style) < below) return { mood, sign, text: `below ${limitText(below)}` };
   }
   if (!isWhole) return { mood: 'unknown', sign: '?', text: 'may be incomplete' };
   return { mood: 'good', sign: '✓', text: 'on target' };

@@ -8,7 +8,7 @@ import { CardContent, figureOf } from '../board-cards.js';
 import type { Item } from '../board-layout.js';
 import { chooseRange } from '../ranges.js';
 import { type Subscribe, useSubscription } from '../subscription.js';
-import type { KeyTile } from './board-document.js';
+import { type KeyTile, misfitOf } from './board-document.js';
 import { FigureTile, periodText, WideTile } from './tile-frame.js';
 
 const SETTINGS_MS = 3000;
@@ -33,12 +33,12 @@ export function KeyTileView({ tile }: { readonly tile: KeyTile }): ReactNode {
   if (!settings)
     return <FigureTile tile={tile} error={settings === null ? `there is no key "${tile.key}" now` : error} />;
   const item = { ...settings, name: tile.key };
-  if ([tile.today, tile.span].filter((period) => period !== undefined).length !== (item.type === 'window' ? 1 : 0))
-    return <FigureTile tile={tile} error='a window needs either "today" or "span", and other keys take neither' />;
+  const misfit = misfitOf(tile, item.type);
   const subscribe = subscriptionOf(item, tile);
+  if (subscribe !== undefined && misfit !== undefined) return <FigureTile tile={tile} error={misfit} />;
   if (subscribe !== undefined) return <LiveFigure key={JSON.stringify(item)} tile={tile} subscribe={subscribe} />;
   return (
-    <WideTile tile={tile}>
+    <WideTile tile={tile} error={misfit}>
       <CardContent key={item.type} item={item} choice={{ ...chooseRange([]), choose: () => undefined }} />
     </WideTile>
   );

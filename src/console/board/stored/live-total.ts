@@ -1,21 +1,24 @@
 /** The subscription to a total of a board. Tiles of the same total share its view at the node. */
-import type { Totals, TotalsRow, TotalsTable } from '../../../client/index.js';
+import type { Database, Totals, TotalsHandle, TotalsRow, TotalsTable } from '../../../client/index.js';
 import { useSubscription } from '../subscription.js';
 import type { TotalSpec } from './board-document.js';
 
 export type Result = Totals | TotalsTable;
 
+export function totalOf(db: Database, { collection, prefix, ...rest }: TotalSpec): TotalsHandle<never, Result> {
+  const { where = {}, ...options } = rest;
+  const handle =
+    collection === undefined
+      ? db.totals(prefix as string, rest)
+      : db.collection(collection as string).totals({ where } as never, options);
+  return handle;
+}
+
 export function useTotal(total: TotalSpec | undefined): { readonly value?: Result; readonly error?: unknown } {
-  return useSubscription<Result>((db, to, live) => {
-    if (total === undefined) return () => undefined;
-    const { collection, prefix, ...rest } = total;
-    const { where = {}, ...options } = rest;
-    const handle =
-      collection === undefined
-        ? db.totals(prefix as string, rest)
-        : db.collection(collection as string).totals({ where } as never, options);
-    return handle.subscribe(to, live);
-  }, JSON.stringify(total));
+  return useSubscription<Result>(
+    (db, to, live) => (total === undefined ? () => undefined : totalOf(db, total).subscribe(to, live)),
+    JSON.stringify(total),
+  );
 }
 
 export function rowsOf(result: Result): TotalsRow[] {

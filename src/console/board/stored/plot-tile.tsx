@@ -6,7 +6,7 @@ import { count } from '../../format.js';
 import { useNodeTime } from '../cluster.js';
 import { type Bars, barsOf, Plot } from '../plot.js';
 import { Skipped } from '../tiles.js';
-import type { TotalTile } from './board-document.js';
+import { misfitOf, type TotalTile } from './board-document.js';
 import { figureText } from './figure-style.js';
 import { figureOf, type Result, rowsOf, useTotal } from './live-total.js';
 import { periodText, WideTile } from './tile-frame.js';
@@ -34,7 +34,7 @@ export function PlotTile({ tile }: { readonly tile: TotalTile }): ReactNode {
     : undefined;
   const untimed = unit && result && rowsOf(result).find(({ key }) => key[0] === null)?.count;
   return (
-    <WideTile tile={tile} error={error ?? earlier.error ?? problem} period={periodText(total)}>
+    <WideTile tile={tile} error={error ?? earlier.error ?? problem ?? misfitOf(tile)} period={periodText(total)}>
       {bars && (
         <>
           <Plot

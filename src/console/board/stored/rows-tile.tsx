@@ -5,7 +5,7 @@ import { brief, count } from '../../format.js';
 import { Grid } from '../../ui/widgets.js';
 import { useTablePage } from '../page-turns.js';
 import { Skipped } from '../tiles.js';
-import type { BoardTile, TotalTile } from './board-document.js';
+import { type BoardTile, misfitOf, type TotalTile } from './board-document.js';
 import { figureText, shownValue, type Style, verdictOn } from './figure-style.js';
 import { figureOf, type Result, rowsOf, useTotal } from './live-total.js';
 import { periodText, useSight, WideTile } from './tile-frame.js';
@@ -23,7 +23,8 @@ export function RowsTile({ tile, tiles }: Props): ReactNode {
   const ranksGroups = by !== undefined && !Array.isArray(by) && values === undefined;
   const { value: result, error } = useTotal(ranksGroups ? { top: MAX_TOTAL_TOP, ...tile.total } : tile.total);
   return (
-    <WideTile tile={tile} error={error} period={periodText(tile.total)}>
+    <WideTile tile={tile} error={error ?? misfitOf(tile)} period={periodText(tile.total)}>
+      {result?.count === 0 && <p className="note">No data</p>}
       {result && <Rows tile={tile} tiles={tiles} result={result} />}
       <Skipped {...result} />
     </WideTile>
@@ -36,11 +37,12 @@ function columnsOf({ tile, tiles }: Props, result: Result): Column[] {
   );
   const names =
     'rows' in result ? new Set(['count', ...styled.map(({ value }) => value), ...Object.keys(result.values)]) : ['sum'];
-  return Array.from(
-    names,
-    (name) =>
-      styled.find(({ value }) => value === name) ?? { ...(name === tile.value && tile), label: name, value: name },
-  );
+  const { unit, warn, alert } = tile;
+  return Array.from(names, (name) => {
+    const column: Column = styled.find(({ value }) => value === name) ?? { label: name, value: name };
+    if (name !== tile.value) return column;
+    return { ...column, unit: unit ?? column.unit, warn: warn ?? column.warn, alert: alert ?? column.alert };
+  });
 }
 
 function Rows({ tile, tiles, result }: Props & { readonly result: Result }): ReactNode {
@@ -50,7 +52,7 @@ function Rows({ tile, tiles, result }: Props & { readonly result: Result }): Rea
     key: row.key,
     cells: columns.map((column) => {
       const value = shownValue(figureOf(row, column.value), column, now);
-      return { column, value, verdict: verdictOn(value, column, isWhole) };
+      return { column, value, verdict: verdictOn(value, column, isWhole && result.reasons === undefined) };
     }),
   }));
   const { room, from, to } = useTablePage(rows.length);

@@ -1,10 +1,12 @@
 /** The frames of the tiles of a stored board: one for a single figure, and a wide one for tables and plots. */
 import type { CSSProperties, ReactNode } from 'react';
-import { formatDuration } from '../../../base/units.js';
+import { DAY_MS } from '../../../base/calendar.js';
+import { formatDuration, parseDurationText } from '../../../base/units.js';
 import { brief } from '../../format.js';
 import { Problem } from '../../ui/widgets.js';
 import { figureText, type Shown, shownValue, type Style, verdictOn } from './figure-style.js';
-import { useMissingRegions, useNodeTime } from '../cluster.js';
+import { useNodeTime } from '../cluster.js';
+import { useCompleteness } from '../completeness.js';
 
 interface Props {
   readonly tile: Style & { readonly label: string };
@@ -22,7 +24,8 @@ export function periodText({
   readonly span?: unknown;
   readonly ago?: unknown;
 }): string {
-  if (today !== undefined) return ago === undefined ? 'today' : `the day ${timeText(ago)} ago`;
+  const days = Number(typeof ago === 'string' ? parseDurationText(ago) : (ago ?? 0)) / DAY_MS;
+  if (today !== undefined) return ['today', 'yesterday'][days] ?? `${days} days ago`;
   if (span === undefined) return '';
   return ago === undefined ? `last ${timeText(span)}` : `${timeText(span)}, ${timeText(ago)} ago`;
 }
@@ -31,17 +34,26 @@ function timeText(time: unknown): string {
   return typeof time === 'number' ? formatDuration(time) : brief(time);
 }
 
-/** The node's time, which ticks if a style shows ages, and whether the writes of all regions arrive. */
+/** The node's time, which ticks if a style shows ages, and whether the figures are complete and current. */
 export function useSight(styles: readonly Style[]): { readonly now: number | undefined; readonly isWhole: boolean } {
-  const { isConnected, missing } = useMissingRegions();
+  const { mood } = useCompleteness();
   const now = useNodeTime(styles.some(({ unit }) => unit === 'since'));
-  return { now, isWhole: isConnected && missing.length === 0 };
+  return { now, isWhole: mood === 'good' };
 }
 
-export function FigureTile({ tile, period, error, children, value }: Props & { readonly value?: Shown }): ReactNode {
+interface FigureProps extends Props {
+  readonly value?: Shown;
+  /** `none` if nothing was counted that could have a value, and `some` if a total has left out values. */
+  readonly data?: 'all' | 'some' | 'none';
+}
+
+export function FigureTile({ tile, period, error, children, value, data = 'all' }: FigureProps): ReactNode {
   const { now, isWhole } = useSight([tile]);
   const shown = shownValue(value, tile, now);
-  const [verdict, text] = [verdictOn(shown, tile, isWhole), figureText(shown, tile)];
+  const judged = verdictOn(shown, tile, isWhole && data === 'all');
+  // An alarm stays without data: that nobody is logged in may be its very cause.
+  const verdict = data === 'none' && judged?.mood === 'unknown' ? undefined : judged;
+  const text = data === 'none' ? 'No data' : figureText(shown, tile);
   return (
     <section className="tile" data-tile={tile.label} data-verdict={verdict?.mood}>
       <h2>

@@ -1,0 +1,90 @@
+/** The forms that change a key or one of its rows. Each edit depends on the key as the page showed it. */
+import { formatSeconds } from '../../base/units.js';
+import type { Database } from '../../client/index.js';
+import type { Edit } from '../editing/save.js';
+import { brief } from '../format.js';
+import type { Form } from '../ui/form.js';
+import { readKey, type Row, type ShownKey } from './contents.js';
+import type { Change } from './edits.js';
+
+/** Stands for an element that does not exist yet, in a key that does. */
+const NO_ELEMENT = '(none)';
+
+/** The part of an edit that depends only on the existence of the key. */
+function whileItExists(db: Database, { name, type }: ShownKey): Omit<Edit, 'prepare'> {
+  return { key: name, seen: type, read: async () => (await db.settings(name))?.type, merges: true };
+}
+
+export function changeForm(db: Database, shown: ShownKey, change: Change): Form {
+  const { name, value, rows } = shown;
+  const submit: Form['submit'] = async (given, { save }) => {
+    // An untouched value must not replace a newer one.
+    if (value !== undefined && given[0] === value) return;
+    const prepare = () => change.prepare(db, name, ...given);
+    if (change.replaced === undefined) return save({ ...whileItExists(db, shown), prepare });
+    const row = rows?.find(({ cells }) => cells.at(-2) === given[0]);
+    const read = async (): Promise<unknown> => {
+      const now = await change.replaced?.(db, name, given[0] as string);
+      return now === undefined && (await db.settings(name)) !== undefined ? NO_ELEMENT : now;
+    };
+    const seen = value === undefined ? (row === undefined ? NO_ELEMENT : row.cells.at(-1)) : value;
+    return save({ key: name, seen, read, wanted: given.at(-1), prepare });
+  };
+  const inputs = change.inputs.map((input) => ({ ...input, initial: value }));
+  return { title: `${change.label}: ${name}`, inputs, submit };
+}
+
+export function expiryForm(db: Database, shown: ShownKey): Form {
+  const { name, ttl } = shown;
+  const initial = ttl === Infinity ? 'never' : formatSeconds(Math.ceil(ttl / 1000));
+  const submit: Form['submit'] = async ([given], { save }) => {
+    const text = (given as string).trim();
+    if (text === initial) return;
+    if (text === '') throw new TypeError('enter a time such as 30min, or never');
+    // A bare number would mean milliseconds, and delete the key at once.
+    if (!Number.isNaN(Number(text))) throw new TypeError(`add a unit, as in ${text}s, ${text}min or ${text}h`);
+    await save({
+      ...whileItExists(db, shown),
+      prepare: () => (tx) => (text === 'never' ? tx.persist(name) : tx.expire(name, text)),
+    });
+  };
+  const hint = '30min, 1h30m, 7d or never';
+  return { title: `Expiry of ${name}`, inputs: [{ label: 'Expires in', kind: 'line', initial, hint }], submit };
+}
+
+/** @param back the address of the page that follows */
+export function deletionForm(db: Database, shown: ShownKey, back: string): Form {
+  const { name: key, from } = shown;
+  const contentOf = (one: ShownKey | null): unknown =>
+    one === null ? undefined : (one.value ?? one.rows?.map(({ cells }) => cells) ?? one.line);
+  return {
+    title: `Delete ${key}`,
+    note: 'The key and its value are removed in all regions. This cannot be undone.',
+    action: 'Delete',
+    inputs: [],
+    async submit(_, { save }) {
+      const read = async (): Promise<unknown> => contentOf(await readKey(db, key, from));
+      await save({ key, seen: contentOf(shown), read, prepare: () => (tx) => tx.delete(key) });
+      location.hash = back;
+    },
+  };
+}
+
+export function rowForm({ name: key, type }: ShownKey, { cells, read, set }: Row): Form {
+  const seen = cells.at(-1);
+  return {
+    title: `Edit ${brief(cells.at(-2))}`,
+    inputs: [{ label: 'Value', kind: type === 'sorted' ? 'number' : 'value', initial: seen }],
+    submit: async ([wanted], { save }) =>
+      wanted !== seen && read && set && save({ key, seen, read, wanted, prepare: () => set(wanted) }),
+  };
+}
+
+export function rowRemovalForm({ name: key }: ShownKey, { cells, read, remove }: Row): Form {
+  return {
+    title: `Remove ${cells.map(brief).join(' · ')}`,
+    action: 'Remove',
+    inputs: [],
+    submit: async (_, { save }) => read && remove && save({ key, seen: cells.at(-1), read, prepare: () => remove }),
+  };
+}
