@@ -164,6 +164,10 @@ describe('the pages of the demo', () => {
     await ap.keyboard.press('3');
     await us.locator('[data-link=eu-ap][data-cut=true]').waitFor();
     expect(await us.locator('[data-link=eu-ap]').textContent()).toContain('Heal eu–ap');
+    // The writes of eu then arrive through us.
+    const read = async (path: string) => (await fetch(`${demo.urls[2]}/${path}`)).json();
+    await expect.poll(async () => (await read('status')).peers.map(({ state }) => state)).toContain('connecting');
+    await expect.poll(async () => (await read('console/cluster')).coverage.missing).toEqual([]);
     await ap.keyboard.press('3');
     await us.locator('[data-link=eu-ap][data-cut=false]').waitFor();
     await allGood();
