@@ -2,6 +2,7 @@
  * Turns the filters of a table into the conditions of a query. A value is entered as the table shows it, so its meaning
  * depends on what the field holds. A filter that cannot match those values gets a hint.
  */
+import type { MerganserError } from '../../client/index.js';
 import { operandIn, scalarsIn } from '../../protocol/condition-text.js';
 import { parseField, valueIn } from '../../store/features/collections/field.js';
 import type { Comparison, Scalar } from '../../store/features/collections/query.js';
@@ -38,10 +39,12 @@ export async function selectionOf(source: DocumentSource, filters: readonly Filt
 /** Some values of a field. Undefined if the node would have to read too many documents to find one. */
 async function valuesOf(source: DocumentSource, name: string): Promise<unknown[] | undefined> {
   const field = parseField(name);
-  const find = (limit: number) => source.find({ where: { [name.replace(/\[\]$/, '')]: { ne: null } }, limit });
-  const rows = await find(SAMPLE)
-    .catch(() => find(1))
-    .catch(() => undefined);
+  const find = (limit: number) =>
+    source.find({ where: { [name.replace(/\[\]$/, '')]: { ne: null } }, limit }).catch((error: unknown) => {
+      if ((error as MerganserError).code !== 'MISSING_INDEX') throw error;
+      return undefined;
+    });
+  const rows = (await find(SAMPLE)) ?? (await find(1));
   const values = rows?.map(({ doc }): unknown => valueIn(doc, field));
   return field.isList ? values?.flat() : values;
 }
