@@ -55,6 +55,7 @@ const NODE_FOLDERS: readonly string[] = [
   'memory',
   'storage',
   'cluster',
+  'decisions',
   'primary',
   'service',
   'http',
