@@ -3,13 +3,20 @@ import type { Page } from 'playwright-core';
 import { afterAll, beforeAll } from 'vitest';
 import { createNode, type MerganserNode, type NodeOptions } from 'merganser';
 import { atTheEnd } from '../node/nodes.js';
-import { browser } from './running.js';
+import { browser, running } from './running.js';
 
 /** A node of the build, which serves the console. */
 export async function aBuiltNode(options: NodeOptions = {}): Promise<MerganserNode> {
   const node = await createNode({ region: 'us', listen: '127.0.0.1:0', stopMs: 0, returnMs: 0, ...options });
   atTheEnd(() => node.close());
   return node;
+}
+
+/** A node that a test can kill. */
+export async function aProcess(...flags) {
+  const { child, urls } = await running(['start', '--listen', '127.0.0.1:0', ...flags], 1);
+  atTheEnd(() => void child.kill('SIGKILL'));
+  return { child, url: urls[0] };
 }
 
 /** Returns a function that opens a tab, which closes with its test. */

@@ -3,7 +3,7 @@ import { Redis } from 'ioredis';
 import { expect, it } from 'vitest';
 import { run } from '../cli/run.js';
 import { aFolder, atTheEnd } from '../node/nodes.js';
-import { aBuiltNode, sharedBrowser } from './console.js';
+import { aBuiltNode, aProcess, sharedBrowser } from './console.js';
 
 const open = sharedBrowser();
 const EDITOR = '/#/board?key=boards/b&edit=1';
@@ -134,6 +134,29 @@ it.each([
   release();
   await tab.page.locator('td, .problem').getByText(text).waitFor();
   expect(store.collection('jobs').get('1')).toEqual(doc);
+});
+
+it('an edit is decided by the cluster, and in a region that is cut off says that it was checked only there', async () => {
+  const us = await aBuiltNode({ node: 'us-1' });
+  us.bootstrap();
+  const others = [];
+  for (const region of ['eu', 'ap'])
+    others.push(await aProcess('--region', region, '--node', `${region}-1`, '--join', us.url));
+  await expect.poll(() => us.status().decisions?.voters).toHaveLength(3);
+  us.store.register('greeting').set('old');
+  const tab = await open(`${us.url}/#/data?key=greeting`);
+  const change = async (value) => {
+    await tab.click('Edit');
+    await tab.fill('Value', value);
+    await tab.save();
+    await tab.page.locator('pre.value').getByText(value).waitFor();
+    return tab.page.locator('.outcome').allTextContents();
+  };
+  expect(await change('decided')).toEqual([]);
+  for (const { child } of others) child.kill('SIGKILL');
+  await expect.poll(() => us.status().peers.map(({ state }) => state)).toEqual(['down', 'down']);
+  expect(await change('alone')).toEqual([expect.stringContaining('checked only in this region')]);
+  expect(us.store.register('greeting').get()).toBe('alone');
 });
 
 it('a value that keeps changing is replaced after two warnings, and keeps its expiry', async () => {

@@ -2,9 +2,8 @@
 import { Redis } from 'ioredis';
 import { expect, it } from 'vitest';
 import { run } from '../cli/run.js';
-import { aClient, aFolder, atTheEnd } from '../node/nodes.js';
-import { aBuiltNode, sharedBrowser } from './console.js';
-import { running } from './running.js';
+import { aClient, aFolder } from '../node/nodes.js';
+import { aBuiltNode, aProcess, sharedBrowser } from './console.js';
 
 const open = sharedBrowser();
 const WALL = '/#/board?key=boards/wall&wall=1';
@@ -15,12 +14,6 @@ async function aWall(tiles, prepare) {
   await prepare(node.store, node);
   node.store.register('boards/wall').set({ tiles });
   return { tab: await open(node.url + WALL), store: node.store };
-}
-
-async function aProcess(...flags) {
-  const { child, urls } = await running(['start', '--listen', '127.0.0.1:0', ...flags], 1);
-  atTheEnd(() => void child.kill('SIGKILL'));
-  return { child, url: urls[0] };
 }
 
 /** Makes the page note whether anything was ever green from now on, also after a reload. */

@@ -40,6 +40,8 @@ export class Conflict extends Error {
   }
 }
 
+/** Longer than a node waits for a decision, so that the node itself tells the outcome. */
+const DECISION_MS = 30_000;
 const ATTEMPTS = 5;
 /** Lets the change that has refused an attempt reach this node. */
 const PAUSE_MS = 100;
@@ -84,13 +86,21 @@ function versionOf(db: Database, key: string, signal: AbortSignal): Promise<stri
   });
 }
 
+/** The whole cluster checks the condition. A region that is cut off checks it alone, so that its people can go on. */
 async function commit(
   db: Database,
   write: Write,
   versions: Record<string, string> | undefined,
   signal: AbortSignal,
 ): Promise<void> {
-  await db.transaction(write, { if: versions, signal });
+  const options = { if: versions, signal, timeout: DECISION_MS };
+  try {
+    await db.transaction(write, options);
+  } catch (error) {
+    if (!(error instanceof MerganserError) || error.code !== 'NO_DECIDER' || error.mayBeDone) throw error;
+    await db.transaction(write, { ...options, local: true });
+    announce('Saved, but checked only in this region, which cannot reach the others. A change there may replace it.');
+  }
 }
 
 /** Starts a write unless it was cancelled. If it is cancelled on its way, says that it may be done. */
