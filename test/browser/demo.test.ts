@@ -114,6 +114,8 @@ describe('the pages of the demo', () => {
   it('show an isolated region: both sides continue, and agree again after the links are healed', async () => {
     const [us, eu] = [pageOf('us'), pageOf('eu')];
     await us.locator('[data-isolate=us]').click();
+    await us.getByText('us is cut off').waitFor();
+    expect(await us.locator('.freshness').textContent()).toBe('Live, but without the latest calls of ap and eu');
     // All pages show the cut.
     for (const page of pages) {
       await page.locator('[data-link=us-eu][data-cut=true]').waitFor();
@@ -145,6 +147,7 @@ describe('the pages of the demo', () => {
     expect(await us.locator('.heal .note').first().textContent()).toMatch(
       /^Cut for .*, then healed: .* later all regions had all writes/,
     );
+    expect(await us.locator('.heal dt').allTextContents()).toEqual(expect.arrayContaining(['cells', 'frames']));
     await allGood();
   });
 
@@ -161,6 +164,10 @@ describe('the pages of the demo', () => {
     await ap.keyboard.press('3');
     await us.locator('[data-link=eu-ap][data-cut=true]').waitFor();
     expect(await us.locator('[data-link=eu-ap]').textContent()).toContain('Heal eu–ap');
+    // The writes of eu then arrive through us.
+    const read = async (path: string) => (await fetch(`${demo.urls[2]}/${path}`)).json();
+    await expect.poll(async () => (await read('status')).peers.map(({ state }) => state)).toContain('connecting');
+    await expect.poll(async () => (await read('console/cluster')).coverage.missing).toEqual([]);
     await ap.keyboard.press('3');
     await us.locator('[data-link=eu-ap][data-cut=false]').waitFor();
     await allGood();
