@@ -1,5 +1,4 @@
 /** The cluster chooses its voters and its decider, and replaces them. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
 import { Requester } from '../../../src/node/decisions/requester.js';
 import { engineOf } from '../../../src/store/engine.js';
@@ -29,7 +28,7 @@ it.each([
   );
 });
 
-it('a cluster writes nothing for decisions before the first one, and while it is idle', async () => {
+it('a cluster writes nothing for decisions before the first one, and between them', async () => {
   const cluster = await regions(ALL);
   const records = () => engineOf(cluster.node('us').store).reservedNames('decisions/');
   await cluster.client('eu').register('plain').set(1);
@@ -41,7 +40,8 @@ it('a cluster writes nothing for decisions before the first one, and while it is
   await expect.poll(() => board()?.entries).toEqual([]);
   await cluster.converged();
   const before = board();
-  await sleep(500);
+  await cluster.client('eu').register('plain').set(2);
+  await cluster.converged();
   expect(board()).toEqual(before);
   expect(cluster.node('us').status().decisions).toEqual({ voters: ALL, decider: 'eu' });
 });
