@@ -13,6 +13,8 @@ import { Op } from '../../protocol/methods.js';
 import { perform } from '../../protocol/operand-reader.js';
 import type { Operation } from '../../protocol/operands.js';
 import { COLLECTION_READS, STORE_READS, readSnapshotRead } from '../../protocol/snapshot-read.js';
+import { dataTypeOf } from '../../store/data-types/data-type.js';
+import type { Access } from '../../store/writes/access.js';
 import type { Engine } from '../../store/engine.js';
 import type { SnapshotView } from '../../store/features/snapshots/snapshot-view.js';
 import type { Timers } from '../runtime/timers.js';
@@ -22,6 +24,19 @@ import { Listing } from '../../store/data-types/handles/listing.js';
 
 /** The measured memory of a snapshot, excluding its copies of changed cells, which have a separate budget. */
 const SNAPSHOT_BYTES = 6000;
+
+/** The reads whose result does not depend on the other elements of their key. */
+const READS_OF_ONE_ELEMENT: ReadonlySet<number> = new Set([
+  Op.map.get,
+  Op.map.has,
+  Op.map.type,
+  Op.map.ttl,
+  Op.map.expiryTime,
+  Op.set.has,
+  Op.sorted.has,
+  Op.sorted.score,
+  Op.list.get,
+]);
 
 /** The number of snapshots that this process has taken; part of their ids. */
 let snapshotCount = 0;
@@ -92,11 +107,13 @@ export class ClientSnapshots {
     // A read of one key runs on a copy of the key as it was when the snapshot was taken. `target.open` returns the
     // handle for that copy: the object with the methods of the key's type.
     const target = new Target(key.type, key.key, key.options);
-    return yield* view.readInSteps(target.name, function* (copyOfKey): Generator<unknown, unknown, undefined> {
+    const read = function* (copyOfKey: Access): Generator<unknown, unknown, undefined> {
       const result = perform(target.open(copyOfKey), operation);
       if (result instanceof Listing) return yield* result.batches();
       return isSteps(result) ? yield* result : result;
-    });
+    };
+    if (!READS_OF_ONE_ELEMENT.has(operation.code)) return yield* view.readInSteps(target.name, read);
+    return yield* view.readElementInSteps(target.name, dataTypeOf(key.type).crdt.tag, operation.value as string, read);
   }
 
   #close(id: string): void {

@@ -18,8 +18,11 @@ const LAST_TEXT = '\u{10ffff}'.repeat(MAX_OBJECT_KEY_BYTES / 4);
 
 /** The number of keys that are read before other clients are served. */
 const KEYS_PER_TURN = 200;
-/** The smaller batch size for a listing with a delimiter, where a whole batch may collapse into one common prefix. */
-const KEYS_PER_TURN_WITH_DELIMITER = 50;
+/**
+ * With a delimiter, a whole batch may collapse into one common prefix. So a batch has this many keys for each name that
+ * the previous one has yielded: batches stay small among large folders, and grow among objects and small folders.
+ */
+const KEYS_PER_NAME = 4;
 
 /** The key of an object, or a common prefix. */
 export interface ListedName {
@@ -45,9 +48,10 @@ export async function listNames(
   // The position after which the listing continues. For a common prefix, it lies beyond all keys with that prefix.
   const endOf = (name: string): string => (isCommonPrefix(name, prefix, delimiter) ? name + LAST_TEXT : name);
   let from = endOf(after);
-  for (;;) {
+  for (let [batch, keysInTurn] = [delimiter === '' ? KEYS_PER_TURN : KEYS_PER_NAME, 0]; ;) {
     // One more than the page needs, to find out whether further names follow.
-    const wanted = Math.min(limit + 1 - names.length, delimiter === '' ? KEYS_PER_TURN : KEYS_PER_TURN_WITH_DELIMITER);
+    const wanted = Math.min(limit + 1 - names.length, batch);
+    const namesBefore = names.length;
     const keys = await keysAfter(from, wanted);
     for (const key of keys) {
       const name = listedName(key, prefix, delimiter);
@@ -59,6 +63,10 @@ export async function listNames(
       names.push({ name, isPrefix: name !== key || isCommonPrefix(key, prefix, delimiter) });
     }
     if (keys.length < wanted) return { names, hasMore: false };
+    batch = Math.min(KEYS_PER_TURN, KEYS_PER_NAME * Math.max(1, names.length - namesBefore));
+    keysInTurn += keys.length;
+    if (keysInTurn < KEYS_PER_TURN) continue;
+    keysInTurn = 0;
     await setImmediate();
   }
 }

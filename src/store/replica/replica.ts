@@ -75,6 +75,7 @@ import { ScaleConflicts } from './indexes/scale-conflicts.js';
 import { contributionOf, isSumsName, readEntry, SessionTotal } from './indexes/session-entries.js';
 import type { DecodedFrame } from './frames/decoded-frame.js';
 import type { SpendingRecord } from './spending-record.js';
+import type { PendingIndex } from './indexes/pending-index.js';
 import { OrderTrees } from './indexes/order-trees.js';
 import { Pager } from './paging/pager.js';
 import { RecordColumn } from './paging/record-column.js';
@@ -143,6 +144,8 @@ export class Replica {
   readonly containers: Containers;
   /** Sorted indexes of members, by score or name. */
   readonly orderTrees: OrderTrees;
+  /** Created by the first read that needs it. */
+  pendingIndex: PendingIndex | undefined;
   /** All keys of users, by name. */
   readonly keyOrder: KeyOrder;
   /** All reserved keys, by name. */
@@ -327,7 +330,8 @@ export class Replica {
     const { cells, slots, changes, containers, expiryIndex, orderTrees } = this;
     const expiryBytes = expiryIndex.bytes + this.keyBirths.bytes;
     const cellBytes = cells.bytes + this.pager.packed.bytes;
-    return cellBytes + slots.bytes + changes.bytes + containers.bytes + expiryBytes + orderTrees.bytes;
+    const orderBytes = orderTrees.bytes + (this.pendingIndex?.bytes ?? 0);
+    return cellBytes + slots.bytes + changes.bytes + containers.bytes + expiryBytes + orderBytes;
   }
 
   /** The incarnation of this process. */
@@ -466,8 +470,11 @@ export class Replica {
     const isChild = (flags & CHILD) !== 0;
     if (isChild && type === presence) this.leasedMembers?.note(cell, head);
     // Move a member of a sorted container to the position of its score. Undefined removes it from the order.
-    if (isChild && type.score !== undefined)
-      this.orderTrees.update(this.cells.parent(cell), cell, isLive ? type.score(this.slots, head) : undefined);
+    if (isChild && type.score !== undefined) {
+      const parent = this.cells.parent(cell);
+      this.orderTrees.update(parent, cell, isLive ? type.score(this.slots, head) : undefined);
+      this.pendingIndex?.note(parent, cell, isLive);
+    }
     if (isChild && type === presence) this.#noteMovedSession(cell, head);
     // The entries of session sums are register fields of a reserved map.
     if (isChild && this.sessionSums.size > 0 && type.tag === register.tag) this.#updateSessionSum(cell, head, isLive);

@@ -10,12 +10,14 @@ import type { Follower } from '../../../store/features/collections/followers.js'
 import { checkQuery } from '../../../store/features/collections/query.js';
 import { compareSortKeys, type SortKey, sortKeyOf } from '../../../store/features/collections/sort-order.js';
 import type { Engine } from '../../../store/engine.js';
+import type { List } from '../../../store/data-types/handles/list.js';
 import { Log, type LogTail } from '../../../store/data-types/handles/log.js';
 import type { MapHandle } from '../../../store/data-types/handles/map.js';
 import { type Member, Presence } from '../../../store/data-types/handles/presence.js';
 import type { SetHandle } from '../../../store/data-types/handles/set.js';
 import type { Scored, Sorted } from '../../../store/data-types/handles/sorted.js';
 import type { Target } from '../target.js';
+import { ListView } from './list-view.js';
 import type { RowList } from './row-list.js';
 import { encodeRow, type RowSource, SortedView, type View } from './sorted-view.js';
 
@@ -60,6 +62,8 @@ export function viewOf(store: Engine, target: Target, operation: Operation, foll
         keyOf: (scored) => scored,
         compare: (a, b) => b.score - a.score || compareUtf8(b.member, a.member),
       });
+    case Op.list.values:
+      return new ListView(handle() as List, store.trackElements(target.type, target.key));
     case Op.log.last:
       return new TailView(handle() as Log, limit);
     default:

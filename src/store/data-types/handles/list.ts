@@ -102,6 +102,11 @@ export class List<T = unknown> extends OrderedValues {
     return this.listCells(this.cellsIn(0, this.size()), (cell) => this.valueIn(cell));
   }
 
+  /** @internal */
+  listIds(): Listing<string> {
+    return this.listCells(this.cellsIn(0, this.size()), (cell) => this.access.replica.cells.name(cell));
+  }
+
   /** The elements with indexes in [from, to), which start at 0. */
   range(from: number, to: number, options?: NoOptions): ListElement<T>[] {
     refuseOptions(options);

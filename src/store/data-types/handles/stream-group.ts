@@ -38,6 +38,8 @@ import { type Progress, progressOf, type StoredProgress, toRecord } from './grou
 import { checkId, isNewEntry, type ReserveRoom, StreamCells, type StreamEntry } from './stream-cells.js';
 import { putItem } from '../../writes/elements/element-writes.js';
 import { SMALL_ELEMENT_BYTES } from '../../../base/limits.js';
+import { temporaryUtf8 } from '../../../base/temporary-utf8.js';
+import { PendingIndex, type PendingSource } from '../../replica/indexes/pending-index.js';
 import type { Listing } from './listing.js';
 
 /** An entry that was delivered and not acknowledged. */
@@ -47,6 +49,14 @@ export interface PendingEntry {
   /** Milliseconds since 1970. */
   readonly deliveredAt: number;
   readonly deliveries: number;
+}
+
+/** Selects pending entries. `from` and `to` are identifiers, and are included. */
+interface PendingConditions {
+  readonly from?: string;
+  readonly to?: string;
+  readonly consumer?: string | undefined;
+  readonly isWanted?: (entry: PendingEntry) => boolean;
 }
 
 export interface Consumer {
@@ -75,6 +85,8 @@ export const CONSUMERS = '~c';
 const EMPTY_CURSOR = '';
 /** Makes `countBefore` also count the cell with exactly the given name. */
 const INCLUSIVE = true;
+/** A group with more pending entries gets an index of them by consumer. */
+const FEW_PENDING = 32;
 
 export class StreamGroup<T = unknown> extends StreamCells {
   readonly name: string;
@@ -179,27 +191,34 @@ export class StreamGroup<T = unknown> extends StreamCells {
     return this.listPending().toArray();
   }
 
-  /** @internal The pending entries with identifiers in [from, to]. */
-  listPending(from: string = FIRST_ID, to: string = LAST_ID): Listing<PendingEntry> {
-    const first = this.countBefore(this.#pendingCellName(from));
-    const cells = this.cellsIn(first, this.countBefore(this.#pendingCellName(to), INCLUSIVE));
-    return this.listCells(cells, (cell) => {
-      const sortKey = this.access.replica.cells.name(cell).slice(this.#pendingPrefix().length);
-      return this.#decodePending(sortKey, copyForCaller(this.valueIn(cell)));
-    });
+  /** @internal */
+  listPending(): Listing<PendingEntry> {
+    return this.listCells(this.#pendingCells(), (cell) => this.#pendingIn(cell));
   }
 
-  /** @internal The number of pending entries of each consumer that has some. Cost: reads all of them, but keeps none. */
-  countPending(): Map<string, number> {
-    const { cells, slots } = this.access.replica;
-    const counts = new Map<string, number>();
-    this.forEachCell(this.cellsIn(...this.rangeOf(this.#pendingPrefix())), (cell) => {
-      // Use `valueOnce` instead of `valueIn`, so that this scan does not displace the cache of recently used values.
-      const value = registers.valueOnce(slots, cells.head(cell));
-      if (value === undefined) return;
-      const [consumer] = copyForCaller(value) as unknown as StoredPending;
-      counts.set(consumer, (counts.get(consumer) ?? 0) + 1);
+  /** @internal The first `limit` pending entries that fulfil all conditions. Cost: reads none after the last of them. */
+  listFirstPending(limit: number, conditions: PendingConditions): PendingEntry[] {
+    const { from = FIRST_ID, to = LAST_ID, consumer, isWanted } = conditions;
+    const [firstName, lastName] = [this.#pendingCellName(from), this.#pendingCellName(to)];
+    const usesIndex = consumer !== undefined && this.size() > FEW_PENDING;
+    const tree = usesIndex ? this.#pendingIndex.entriesOf(this.#pendingSource, consumer) : this.sortedIndex();
+    const found: PendingEntry[] = [];
+    if (tree === undefined || limit === 0) return found;
+    const first = tree.countNamesBefore(temporaryUtf8(firstName), /* orEqual */ false);
+    tree.range(first, tree.countNamesBefore(temporaryUtf8(lastName), INCLUSIVE), (cell) => {
+      const entry = this.#pendingIn(cell);
+      if (entry !== undefined && entry.consumer === (consumer ?? entry.consumer) && isWanted?.(entry) !== false)
+        found.push(entry);
+      return found.length < limit;
     });
+    return found;
+  }
+
+  /** @internal The number of pending entries of each consumer that has some. */
+  countPending(): Map<string, number> {
+    if (this.size() > FEW_PENDING) return this.#pendingIndex.counts(this.#pendingSource);
+    const counts = new Map<string, number>();
+    for (const { consumer } of this.listPending()) counts.set(consumer, (counts.get(consumer) ?? 0) + 1);
     return counts;
   }
 
@@ -275,11 +294,9 @@ export class StreamGroup<T = unknown> extends StreamCells {
 
   /** @internal Removes a consumer and its pending entries. Returns the number of these entries. */
   deleteConsumer(name: string): number {
-    const pending = this.listPending()
-      .map(({ id, consumer }) => (consumer === name ? id : undefined))
-      .toArray();
+    const pending = this.listFirstPending(Number.POSITIVE_INFINITY, { consumer: name });
     this.removeCell(this.#consumerCellName(name));
-    for (const id of pending) this.acknowledge(id);
+    for (const { id } of pending) this.acknowledge(id);
     return pending.length;
   }
 
@@ -343,6 +360,33 @@ export class StreamGroup<T = unknown> extends StreamCells {
 
   #consumerCellName(name: string): string {
     return `${this.#consumerPrefix()}${checkElement(name, CONSUMER_LABEL)}`;
+  }
+
+  #pendingCells(): ArrayLike<number> {
+    return this.cellsIn(...this.rangeOf(this.#pendingPrefix()));
+  }
+
+  get #pendingIndex(): PendingIndex {
+    const { replica } = this.access;
+    return (replica.pendingIndex ??= new PendingIndex(replica.cells));
+  }
+
+  get #pendingSource(): PendingSource {
+    const { cells, slots } = this.access.replica;
+    return {
+      stream: this.mergedContainer(),
+      name: this.name,
+      prefix: this.#pendingPrefix(),
+      cells: () => this.#pendingCells(),
+      // Unlike `valueIn`, `valueOnce` does not displace the cache of recently used values.
+      consumerOf: (cell) =>
+        (copyForCaller(registers.valueOnce(slots, cells.head(cell))) as unknown as StoredPending)[0],
+    };
+  }
+
+  #pendingIn(cell: number): PendingEntry | undefined {
+    const sortKey = this.access.replica.cells.name(cell).slice(this.#pendingPrefix().length);
+    return this.#decodePending(sortKey, copyForCaller(this.valueIn(cell)));
   }
 
   #decodePending(sortKey: string, value: Value | undefined): PendingEntry | undefined {

@@ -358,7 +358,21 @@ export class Catalog {
    */
   search(name: string, query: CheckedQuery): Search {
     this.#wasQueried = true;
+    // A search skips expired documents, but trusts the index about the fields of the others.
+    if (this.#access.replica.expiryIndex.fields.wasUsed) this.removeExpired(Number.POSITIVE_INFINITY);
     return new Search(this.documents, this, this.#listAndUpdate(name, query.mayScan), query);
+  }
+
+  /** Whether a key or field may have expired that is not hidden yet, and so is still listed. */
+  get mayListExpired(): boolean {
+    return this.#access.replica.expiryIndex.isDueWithin(0);
+  }
+
+  removeExpired(maxKeys: number): boolean {
+    this.#access.replica.finishMerging();
+    if (!this.#access.replica.expiryIndex.hideAllDue(maxKeys)) return false;
+    this.#bringUpToDate();
+    return true;
   }
 
   // Live queries.

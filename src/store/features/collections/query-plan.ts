@@ -114,7 +114,7 @@ function lookupsIn(index: ValueIndex, filters: readonly Filter[]): { equalities:
 }
 
 /** The estimated number of documents that the look-ups and the range of a plan list. */
-function estimateDocuments(index: ValueIndex, { lookups, range }: Plan): number {
+export function estimateDocuments(index: ValueIndex, { lookups, range }: Plan): number {
   const samples = Math.ceil(SAMPLES / lookups.length);
   return lookups.reduce((sum, values) => sum + index.estimate(values, range, samples), 0);
 }

@@ -33,7 +33,8 @@ import type { CellSet } from '../../replica/indexes/cell-set.js';
 import type { Documents } from './documents.js';
 import type { CheckedQuery, Filter } from './query.js';
 import { compareSortKeys, type Order, type SortKey } from './sort-order.js';
-import { choosePlan, type Lookup, type Plan } from './query-plan.js';
+import { canCount, IndexCount } from './index-count.js';
+import { choosePlan, estimateDocuments, type Lookup, type Plan } from './query-plan.js';
 import { type IndexedCollection, SkippedDocuments } from './skipped-documents.js';
 import type { ValueIndex, Visit } from './value-index.js';
 import { compareValues } from './value-order.js';
@@ -44,15 +45,21 @@ const FIRST_ATTEMPT_READS = 512;
 const SPARE_CANDIDATES = 2048;
 /** If the candidates do not suffice, the query starts again with this many times more. */
 const LISTING_GROWTH = 4;
+/** The most distinct values that a count visits in an index, without a pause: some milliseconds of work. */
+const MAX_COUNTED_VALUES = 100_000;
 
 export interface Searched extends IndexedCollection {
   readonly documents: CellSet;
+  readonly size: number;
 }
 
 /** Maintains the indexes (catalog.ts). */
 interface Indexer {
   /** Applies pending changes to the indexes of a collection. The indexes then stay up to date until the next pause. */
   catchUp(name: string): Steps<void>;
+  /** Takes all that has expired out of the indexes. Returns false, instead, if more than `maxKeys` keys may be due. */
+  removeExpired(maxKeys: number): boolean;
+  readonly mayListExpired: boolean;
 }
 
 /** How a query uses the indexes. */
@@ -208,7 +215,7 @@ export class Search {
   }
 
   *#findWithNewPlan(): Steps<Item[]> {
-    const search = new Search(this.#documents, this.#indexer, this.#collection, this.#query);
+    const search = this.#withNewPlan();
     const items = yield* search.#findWithPauses();
     this.hasReachedLimit = search.hasReachedLimit;
     return items;
@@ -407,11 +414,15 @@ export class Search {
 
   /** Number of matching documents, without the limit. Errors: MISSING_INDEX. */
   count(): number {
-    const { index, lookups, range, rest } = this.#plan;
-    // If the query has exactly one equality for each field of the index, the index knows the number.
-    const hasOnlyLookups = index !== undefined && !index.hasList && rest.length === 0 && range === undefined;
-    if (hasOnlyLookups && lookups.every((values) => values.length === index.fields.length))
-      return lookups.reduce((sum, values) => sum + index.countEqual(values), 0);
+    const listed = this.#countListed();
+    if (listed !== undefined && !this.#indexer.mayListExpired) return listed;
+    const { index, lookups, rest } = this.#plan;
+    // Examining a key that may be due costs about as much as reading a document. With `rest`, more than `listed` are read.
+    const maxKeys = rest.length === 0 ? listed : Number.POSITIVE_INFINITY;
+    const exact = listed !== undefined && this.#indexer.removeExpired(maxKeys ?? 0) ? this.#countListed() : undefined;
+    if (exact !== undefined) return exact;
+    // Updating the indexes drops one if memory is full.
+    if (index !== undefined && !this.#collection.indexes.includes(index)) return this.#withNewPlan().count();
     let count = 0;
     for (const lookup of lookups)
       this.#forEachMatch(lookup, () => {
@@ -419,6 +430,28 @@ export class Search {
         return true;
       });
     return count;
+  }
+
+  /** The number of matches according to an index, which may list expired documents. Undefined if no index tells it. */
+  #countListed(): number | undefined {
+    const { filters } = this.#query;
+    const { indexes, size } = this.#collection;
+    if (filters.length === 0) return size;
+    const planned = this.#plan.index;
+    const able = indexes.filter((index) => canCount(index, filters));
+    if (planned !== undefined && able.includes(planned))
+      return new IndexCount(planned, filters, MAX_COUNTED_VALUES).count();
+    for (const index of able.sort((a, b) => a.fields.length - b.fields.length)) {
+      // Another index than the planned one must not cost more than reading the documents.
+      const documents = planned === undefined ? size : estimateDocuments(planned, this.#plan);
+      const count = new IndexCount(index, filters, Math.min(documents, MAX_COUNTED_VALUES)).count();
+      if (count !== undefined) return count;
+    }
+    return undefined;
+  }
+
+  #withNewPlan(): Search {
+    return new Search(this.#documents, this.#indexer, this.#collection, this.#query);
   }
 
   /** Like `count`, in steps. The query must have no order and no limit. */

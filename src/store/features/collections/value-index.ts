@@ -217,15 +217,55 @@ export class ValueIndex {
     this.#leave(position, document);
   }
 
-  /** Number of documents with these values, one for each field. */
-  countEqual(values: readonly (Value | undefined)[]): number {
-    const number = this.#lastNumber(values);
-    if (number === undefined) {
-      const place = this.#places.find(values);
-      return place === NO_PLACE ? 0 : this.#documents.count(place);
+  /** The place above the values of the first field. */
+  get root(): number {
+    return this.#places.root;
+  }
+
+  /** Number of documents at a place of the last field. */
+  countAt(place: number): number {
+    return this.#documents.count(place);
+  }
+
+  /**
+   * The documents that have a value in the field below `place`, which is `depth` levels below the root.
+   * @param countBelow counts the documents below the place of the value, if it has one
+   */
+  sumOverValue(place: number, depth: number, value: Value | undefined, countBelow: (place: number) => number): number {
+    if (typeof value === 'number' && this.#areMembersDocuments(depth, NUMBER)) {
+      const tree = this.#numbers.treeOf(place);
+      return tree === undefined ? 0 : tree.countBelow(value, WITH_EQUAL) - tree.countBelow(value, WITHOUT_EQUAL);
     }
-    const tree = this.#numbers.treeOf(this.#places.find(values.slice(0, -1)));
-    return tree === undefined ? 0 : tree.countBelow(number, WITH_EQUAL) - tree.countBelow(number, WITHOUT_EQUAL);
+    const below = this.#places.findBelow(place, value);
+    return below === NO_PLACE ? 0 : countBelow(below);
+  }
+
+  /**
+   * Like `sumOverValue`, for the values in a range, or for all.
+   * @param countBelow also receives the number of places that are left; returns undefined to stop
+   */
+  sumOverRange(
+    place: number,
+    depth: number,
+    range: Range | undefined,
+    countBelow: (place: number, left: number) => number | undefined,
+  ): number {
+    let sum = 0;
+    for (const kind of range === undefined ? ASCENDING : [range.kind]) {
+      const areMembersDocuments = this.#areMembersDocuments(depth, kind);
+      const tree = areMembersDocuments ? this.#numbers.treeOf(place) : this.#places.placesBelow(place, kind);
+      if (tree === undefined) continue;
+      const [from, to] = range === undefined ? [0, tree.size] : rankRange(tree, range);
+      let left = Math.max(0, to - from);
+      if (areMembersDocuments) sum += left;
+      else
+        tree.range(from, to, (below) => {
+          const count = countBelow(below, left--);
+          sum += count ?? 0;
+          return count !== undefined;
+        });
+    }
+    return sum;
   }
 
   /**
@@ -233,9 +273,11 @@ export class ValueIndex {
    * `samples` values. Numbers in the last field need no samples, because their sorted index counts them directly.
    */
   estimate(equal: readonly (Value | undefined)[], range: Range | undefined, samples: number): number {
-    if (equal.length === this.fields.length) return this.countEqual(equal);
-    const place = this.#places.find(equal);
-    return place === NO_PLACE ? 0 : this.#estimateBelow(place, equal.length, range, samples);
+    const depth = Math.min(equal.length, this.fields.length - 1);
+    const place = this.#places.find(depth === equal.length ? equal : equal.slice(0, depth));
+    if (place === NO_PLACE) return 0;
+    if (depth === equal.length) return this.#estimateBelow(place, depth, range, samples);
+    return this.sumOverValue(place, depth, equal[depth], (last) => this.countAt(last));
   }
 
   /**

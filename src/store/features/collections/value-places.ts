@@ -46,11 +46,16 @@ export class ValuePlaces {
   find(values: readonly (Value | undefined)[]): number {
     let place = this.root;
     for (const value of values) {
-      const kind = kindOf(value);
-      place = this.#cells.find(FIRST_TAG + kind, this.#encode(kind, value, place), place);
+      place = this.findBelow(place, value);
       if (place === NO_PLACE) break;
     }
     return place;
+  }
+
+  /** The place of `value` below `above`, or NO_PLACE. */
+  findBelow(above: number, value: Value | undefined): number {
+    const kind = kindOf(value);
+    return this.#cells.find(FIRST_TAG + kind, this.#encode(kind, value, above), above);
   }
 
   /**

@@ -4,6 +4,7 @@
  */
 import { ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
 import { NO_SLOT } from '../../../crdt/memory/slots.js';
+import { expiry } from '../../../crdt/scalars/expiry.js';
 import { VersionVector } from '../../../crdt/version-vector.js';
 import type { SnapshotImages } from '../../replica/before-images/snapshot-images.js';
 import { homeOf, NO_PARENT } from '../../replica/cells/cells.js';
@@ -14,6 +15,8 @@ import type { Replica } from '../../replica/replica.js';
 const EMPTY_CONTEXT = new VersionVector();
 /** Copying pauses after so many bytes of values, which may come from the disk. */
 const VALUE_BYTES_PER_STEP = 1 << 20;
+/** A container with at most so many elements is always copied whole. */
+const FEW_ELEMENTS = 64;
 
 export class CellCopier {
   /** The live replica, which continues to change. */
@@ -28,6 +31,30 @@ export class CellCopier {
   /** Copies the cells of all types that have this name. */
   *copyCellsNamed(to: Replica, name: string): Steps<void> {
     yield* this.#copySiblings(to, this.#present.cells.cellsOfKey(name), NO_PARENT);
+  }
+
+  /**
+   * The cell of a large container of this type, if a copy of one element answers all reads of that element; otherwise
+   * undefined. With a key of another type, the other elements would decide which of the two is shown.
+   */
+  largeContainer(name: string, tag: number): number | undefined {
+    const { cells, containers } = this.#present;
+    const [only, other] = cells.cellsOfKey(name).filter((cell) => cells.tag(cell) !== expiry.tag);
+    if (only === undefined || other !== undefined || cells.tag(only) !== tag) return undefined;
+    this.#present.resolveTree(only);
+    return this.#images.isInChildren(only) && containers.size(only) > FEW_ELEMENTS ? only : undefined;
+  }
+
+  /** Copies one element of a `largeContainer`, with the expiries of both. */
+  *copyElement(to: Replica, container: number, element: string): Steps<void> {
+    const { cells } = this.#present;
+    const parent = this.#createEmptyCell(to, container, NO_PARENT);
+    for (const cell of cells.cellsWithNameOf(container)) {
+      if (cell === container) continue;
+      this.#present.resolveTree(cell);
+      this.#copyState(to, cell, NO_PARENT);
+    }
+    yield* this.#copySiblings(to, cells.cellsNamed(cells.encode(element, container), container), parent);
   }
 
   /** Calls `#copyTree` for each cell, with pauses. */
@@ -87,6 +114,8 @@ export class CellCopier {
     const { slots, head } = this.#images.stateOf(cell);
     if (head === NO_SLOT) return;
     const newCell = this.#createEmptyCell(to, cell, parent);
+    // Reads that run side by side, or read different elements of a key, copy the same cell.
+    if (to.cells.head(newCell) !== NO_SLOT) return;
     // Lets `merge` use the slot inside the new cell's own record (crdt/memory/slots.ts).
     to.slots.home = homeOf(newCell);
     to.cells.setHead(newCell, to.type(newCell).merge(to.slots, NO_SLOT, EMPTY_CONTEXT, slots, head, EMPTY_CONTEXT));

@@ -27,6 +27,7 @@
  */
 import { MerganserError } from '../../../base/error.js';
 import type { ActorTable } from '../../../base/actor.js';
+import { checkElement } from '../../../base/element.js';
 import { checkKey } from '../../../base/key.js';
 import { type Batches, finish, type LATER, type Steps } from '../../../base/steps.js';
 import type { VersionVector } from '../../../crdt/version-vector.js';
@@ -66,6 +67,8 @@ export class SnapshotView {
   readonly #unadoptedTime: UnadoptedTime | undefined;
   /** Oldest first. Only the last one receives further keys. */
   #copies: SnapshotCopy<Access>[] = [];
+  /** Has single elements of large keys, so no read of a whole key may use it. */
+  #elementsCopy: SnapshotCopy<Access> | undefined;
   readonly #cachesValues: boolean;
   /** Lists the keys of the view, and tracks which keys have changed since its creation. */
   readonly #keys: SnapshotKeys;
@@ -98,6 +101,7 @@ export class SnapshotView {
   close(): void {
     this.present.guard.closeSnapshot(this.#images);
     for (const copy of this.#copies.splice(0)) copy.retire();
+    this.#elementsCopy?.retire();
   }
 
   /**
@@ -160,6 +164,33 @@ export class SnapshotView {
     return yield* copy.use((access) => this.#copyKeyAndRead(access, copy, key, read));
   }
 
+  /**
+   * Like `readInSteps`, for a read that concerns only one element or field. Of a large key, only that is copied.
+   * @param tag the type as which the key is read
+   */
+  *readElementInSteps<Yield, Result>(
+    key: string,
+    tag: number,
+    element: string,
+    read: Reader<Yield, Result>,
+  ): Generator<Yield | typeof LATER | undefined, Result, undefined> {
+    this.#images.checkOpen();
+    const container = this.#copyWith(key) === undefined ? this.#copier.largeContainer(key, tag) : undefined;
+    if (container === undefined) return yield* this.readInSteps(key, read);
+    checkElement(element);
+    if (this.#elementsCopy === undefined || !this.#hasRoom(this.#elementsCopy)) {
+      this.#elementsCopy?.retire();
+      this.#elementsCopy = this.#newCopy();
+    }
+    const [copy, copier, { scope }] = [this.#elementsCopy, this.#copier, this.present.replica];
+    return yield* copy.use(function* (access) {
+      access.replica.scope = scope;
+      yield* copier.copyElement(access.replica, container, element);
+      copy.sharesValues = access.replica.slots.sharedBytes > 0;
+      return yield* read(access, key);
+    });
+  }
+
   /** Like `readInSteps`, for a caller that reads each key once: a large copy is released afterwards. */
   *listInSteps<T>(key: string, list: (access: Access, key: string) => Batches<T>): Batches<T> {
     const copy = this.#findOrCreateCopy(key);
@@ -218,15 +249,27 @@ export class SnapshotView {
   /** The copy that has the key, or that will receive it. Errors: SNAPSHOT_CLOSED. */
   #findOrCreateCopy(key: string): SnapshotCopy<Access> {
     this.#images.checkOpen();
-    const { snapshotCopies } = this.present.replica;
-    const cached = this.#copies.find((copy) => copy.content !== undefined && copy.keys.has(key));
+    const cached = this.#copyWith(key);
     if (cached !== undefined) return cached;
     const last = this.#copies.at(-1);
-    if (last?.content !== undefined && cellsIn(last) <= MAX_COPIED_CELLS && !snapshotCopies.isLarge(last)) return last;
+    if (last !== undefined && this.#hasRoom(last)) return last;
     this.#evictOldCopies();
-    const copy = new SnapshotCopy(snapshotCopies, this.#images, this.#newReplica(), ownBytesOf);
+    const copy = this.#newCopy();
     this.#copies.push(copy);
     return copy;
+  }
+
+  #copyWith(key: string): SnapshotCopy<Access> | undefined {
+    return this.#copies.find((copy) => copy.content !== undefined && copy.keys.has(key));
+  }
+
+  #hasRoom(copy: SnapshotCopy<Access>): boolean {
+    const { snapshotCopies } = this.present.replica;
+    return copy.content !== undefined && cellsIn(copy) <= MAX_COPIED_CELLS && !snapshotCopies.isLarge(copy);
+  }
+
+  #newCopy(): SnapshotCopy<Access> {
+    return new SnapshotCopy(this.present.replica.snapshotCopies, this.#images, this.#newReplica(), ownBytesOf);
   }
 
   #evictOldCopies(): void {

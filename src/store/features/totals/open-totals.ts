@@ -39,8 +39,6 @@ export class OpenTotals implements TotalsHost {
   readonly router: ChangeRouter;
   readonly memory: TotalsMemory = new TotalsMemory();
   scannedKeys = 0;
-  /** A view notices expired keys only once the cleanup has hidden them. */
-  isExpiryBehind: () => boolean = () => false;
   readonly #byId = new Map<string, Shared>();
   /** Those whose readers must be notified. */
   readonly #changed = new Set<Shared>();
@@ -65,18 +63,24 @@ export class OpenTotals implements TotalsHost {
     const checked = checkTotals(this.access, request);
     const { guard, replica } = this.access;
     const shared = this.#byId.get(checked.id);
-    const isPolled = mayPause && this.#polled.isPolled(checked.id, replica.clock.wall) && this.#idle.size < MAX_IDLE;
+    const isPolled = this.#polled.isPolled(checked.id, replica.clock.wall) && this.#idle.size < MAX_IDLE;
     // A shared view must not see writes that may be undone.
     const triesView =
       (shared?.view.isBuilt === true || isPolled) &&
       !guard.isInTransaction &&
-      ((shared?.readers.size ?? 0) > 0 || !this.isExpiryBehind());
+      ((shared?.readers.size ?? 0) > 0 || this.#hideExpired());
     const ofView = triesView ? yield* this.#tryView(checked) : undefined;
     if (ofView !== undefined) return ofView;
     replica.leasedMembers?.refresh();
     const { answer, keys } = yield* scanTotals(this, checked, mayPause);
     if (keys >= LARGE_KEYS) this.#polled.noteScan(checked.id, replica.clock.wall, triesView);
     return answer;
+  }
+
+  /** A view notices expired keys only once they are hidden. Returns whether all of them are. */
+  #hideExpired(): boolean {
+    const { expiryIndex, overlay } = this.access.replica;
+    return overlay === undefined ? expiryIndex.hideAllDue() : !expiryIndex.isDueWithin(0);
   }
 
   /** Undefined if the view is refused. A scan needs less, and reports the other errors itself. */

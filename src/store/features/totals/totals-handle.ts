@@ -20,7 +20,7 @@ export class TotalsHandle<Key = GroupKey, Result = Totals<Key>> {
     this.#request = mapLeaves(request, (leaf) => leaf) as TotalsRequest;
   }
 
-  /** Reads all keys, or only the changed ones while the total has a subscriber. */
+  /** Reads all keys, or only the changed ones if the total has a subscriber or was read shortly before. */
   value(options?: NoOptions): Result {
     refuseOptions(options);
     return this.#finish(openTotalsOf(this.#access).read(this.#request, /* mayPause */ false));

@@ -36,6 +36,12 @@ export class CellStack {
     return cell;
   }
 
+  forEach(visit: (cell: number) => void): void {
+    let left = this.length;
+    for (const chunk of this.#chunks)
+      for (let i = 0; i < chunk.length && left > 0; i++, left--) visit(chunk[i] as number);
+  }
+
   get bytes(): number {
     return this.#chunks.reduce((sum, { byteLength }) => sum + byteLength, 0);
   }

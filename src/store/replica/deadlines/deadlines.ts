@@ -92,6 +92,18 @@ export class Deadlines {
     return NO_CELL;
   }
 
+  /** All cells whose time may have come, which stay scheduled; undefined if their buckets have more than `max` entries. */
+  peek(now: number, max: number): number[] | undefined {
+    // The bucket of a unit has the times within the unit before it.
+    const lastUnit = this.#unitAt(now) + 1;
+    const due: [unit: number, bucket: Bucket][] = [];
+    this.#buckets.forEach((bucket, unit) => unit <= lastUnit && due.push([unit, bucket]));
+    if (due.reduce((sum, [, { length }]) => sum + length, 0) > max) return undefined;
+    const cells: number[] = [];
+    for (const [unit, bucket] of due) bucket.forEach((cell) => this.#unitOf(cell) === unit && cells.push(cell));
+    return cells;
+  }
+
   /**
    * Makes all cells due at once, so that the caller schedules them again. Called after the clock has jumped.
    * @param now the new time of the clock, in milliseconds

@@ -18,6 +18,7 @@
  *
  *   an expiry cell has changed   replica.ts calls `update`, which schedules the cell and sets the flags
  *   a key is used                `expireIfDue` hides it if it has expired
+ *   keys are counted unread      `hideAllDue` first hides all that have expired
  *   a write sets an expiry       `nowForWrite` returns the time to which the ttl is added
  *   in the background            expiry-cleanup.ts calls `updateClock`, and `takeDue` for the keys that are not used
  *
@@ -51,6 +52,8 @@ const NO_EXPIRY = 0;
  * this interval, so that the cell is removed once the key is gone.
  */
 const PERMANENT_CHECK_MS = 600_000;
+/** `hideAllDue` cannot pause, so it examines at most this many cells: some milliseconds of work. */
+const MAX_HIDDEN_AT_ONCE = 4096;
 
 /** A new time of the wall clock that the steady clock has not adopted. */
 export interface UnadoptedTime {
@@ -190,6 +193,24 @@ export class ExpiryIndex {
     // `reindex` calls `update`, which sets EXPIRED.
     this.#replica.reindex(expiryCell);
     return cells.hasFlag(cell, EXPIRED);
+  }
+
+  /**
+   * Hides all keys and fields that have expired, without waiting for the background work. Does nothing, and returns
+   * false, if that means examining more than `maxCells`. The replica must have no overlay.
+   */
+  hideAllDue(maxCells: number = MAX_HIDDEN_AT_ONCE): boolean {
+    if (!this.isDueWithin(0)) return true;
+    const { cells } = this.#replica;
+    const now = this.clock.now();
+    const due = this.#deadlines.peek(now, Math.min(maxCells, MAX_HIDDEN_AT_ONCE));
+    for (const cell of due ?? []) {
+      cells.records.packIfDue();
+      // A scheduled cell may have been dropped since, and its number reused.
+      if (!cells.exists(cell) || cells.hasFlag(cell, EXPIRED)) continue;
+      if (this.timeOf(cell) <= this.timeToCompareWith(cell, now)) this.#replica.reindex(cell);
+    }
+    return due !== undefined;
   }
 
   /**

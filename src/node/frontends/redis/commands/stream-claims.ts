@@ -15,7 +15,7 @@ import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
 import { lowerBound, parseId } from '../streams/stream-arguments.js';
 import { replyEntry } from '../streams/stream-entries.js';
-import { firstPending, MAX_DELIVERED_BYTES, oneMoreDelivery } from '../streams/xreadgroup.js';
+import { MAX_DELIVERED_BYTES, oneMoreDelivery } from '../streams/xreadgroup.js';
 import { groupOfCommand, idleTime } from './stream-groups.js';
 
 const CLAIM_NOTE = 'both may receive the same entry; the last one is its consumer';
@@ -238,7 +238,7 @@ function preparePending(
   const isWanted = ({ id }: PendingEntry): boolean => !(start.isExcluded && id === start.id);
   const maxExamined = limit * EXAMINED_PER_CLAIM;
   // Fetch one extra entry, so that its ID can be the cursor for the next call.
-  const pending = firstPending(claim.group.listPending(start.id), isWanted, maxExamined + 1);
+  const pending = claim.group.listFirstPending(maxExamined + 1, { from: start.id, isWanted });
   const candidates: Candidate[] = [];
   let examined = 0;
   let bytes = 0;

@@ -29,7 +29,7 @@ import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
 import { idsIn, lowerBound, parseId, parseIdOrEnd, upperBound } from '../streams/stream-arguments.js';
 import { checkType } from '../keys/types.js';
-import { existingGroup, firstPending, xreadgroup } from '../streams/xreadgroup.js';
+import { existingGroup, xreadgroup } from '../streams/xreadgroup.js';
 
 const GROUP_NOTE = 'all regions have the group; the one that was created last replaces the other';
 const READ_NOTE = 'both may receive the same entry, but no entry is lost, however late it arrives';
@@ -178,12 +178,15 @@ function xpending(context: Context, request: Request): void {
   const consumer = hasConsumer ? request.name(start + 3) : undefined;
   const now = store.commands.wallTime;
   const isWanted = (entry: PendingEntry): boolean =>
-    (consumer === undefined || entry.consumer === consumer) &&
     idleTime(entry, now) >= minIdle &&
     !(from.isExcluded && entry.id === from.id) &&
     !(to.isExcluded && entry.id === to.id);
-  const pending = groupOfCommand(context, request).listPending(from.id, to.id);
-  const found = firstPending(pending, isWanted, limit);
+  const found = groupOfCommand(context, request).listFirstPending(limit, {
+    from: from.id,
+    to: to.id,
+    consumer,
+    isWanted,
+  });
   reply.array(found.length);
   for (const entry of found) {
     reply.array(4);

@@ -156,9 +156,7 @@ function ownPendingEntries(
   after: string,
   limit: number,
 ): StreamEntry[] {
-  // `listPending` includes the entry `after` itself, so filter it out.
-  const isWanted = ({ id, consumer: owner }: PendingEntry): boolean => owner === consumer && id !== after;
-  const pending = firstPending(group.listPending(after), isWanted, limit);
+  const pending = group.listFirstPending(limit, { from: after, consumer, isWanted: ({ id }) => id !== after });
   return pending.map(({ id }) => ({ id, value: stream.lazyGet(id) }));
 }
 
@@ -178,20 +176,6 @@ function countRedeliveries(group: StreamGroup, consumer: string, entries: readon
 /** The delivery count plus one. It saturates, because XCLAIM RETRYCOUNT can set it to the largest safe integer. */
 export function oneMoreDelivery({ deliveries }: PendingEntry): number {
   return Math.min(deliveries + 1, Number.MAX_SAFE_INTEGER);
-}
-
-/** The first `limit` of these pending entries for which `isWanted` is true. */
-export function firstPending(
-  all: Iterable<PendingEntry>,
-  isWanted: (entry: PendingEntry) => boolean,
-  limit: number,
-): PendingEntry[] {
-  const found: PendingEntry[] = [];
-  for (const entry of all) {
-    if (found.length >= limit) break;
-    if (isWanted(entry)) found.push(entry);
-  }
-  return found;
 }
 
 export function existingGroup({ store }: Context, key: string, name: string): StreamGroup | undefined {
