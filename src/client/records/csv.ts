@@ -52,8 +52,10 @@ export function rowsIn(text: string, delimiter: string, firstLine: number, limit
         row.cells.push(text.slice(at, (at = endFrom(at))));
         continue;
       }
-      const cell = text.slice(open + 1, close).replaceAll('""', '"');
-      line += lineEndsIn(cell);
+      // A cell without an end is parsed again or refused, so its quotes and lines do not matter.
+      const isClosed = close < text.length;
+      const cell = isClosed ? unescaped(text.slice(open + 1, close)) : text.slice(open + 1);
+      if (isClosed) line += lineEndsIn(cell);
       row.cells.push(cell);
       row.hasWrongQuotes ||= !isQuoted;
       at = end;
@@ -71,6 +73,11 @@ export function lineEndsIn(cell: string): number {
 /** The text of a row from which its id is generated. */
 export function contentOf(cells: readonly string[]): string {
   return cells.map((cell) => cell.trim()).join();
+}
+
+/** For a long cell, `replaceAll` is several times slower. */
+function unescaped(cell: string): string {
+  return cell.includes('""') ? cell.split('""').join('"') : cell;
 }
 
 /** The length of the text if there is none. */

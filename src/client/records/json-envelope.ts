@@ -10,7 +10,7 @@ import { ID_SEPARATOR, idNamesIn, listNames } from './record-ids.js';
 
 type Doc = FileRecord['doc'];
 
-interface List {
+export interface List {
   readonly path: string;
   readonly size: number;
   /** Whether it is an array directly in the file's object. */
@@ -18,7 +18,7 @@ interface List {
 }
 
 /** The path that keeps the object as one record. */
-const WHOLE = 'none';
+export const WHOLE = 'none';
 const ROOT = '.';
 const MAX_DEPTH = 100;
 /** Like `17`, `2026-03-29`, `-Nq7xYz` or a UUID, and unlike the name of a field. */
@@ -56,13 +56,18 @@ function pathsOf(lists: readonly List[]): string {
   return listNames(lists.map(({ path }) => path));
 }
 
-/** Errors: BAD_ARGUMENT. */
-function choose(lists: readonly List[]): List {
+/** The one among some lists that has the records. Errors: BAD_ARGUMENT. */
+export function choose(lists: readonly List[]): List {
   const arrays = lists.filter(({ isTopArray }) => isTopArray);
   const [list, second] = arrays.length > 0 ? arrays : lists;
   if (list !== undefined && second === undefined && lists.every(({ size }) => size <= list.size)) return list;
   const remedy = `choose one with --path, where * stands for every key, or pass --path ${WHOLE} for one record`;
   throw new MerganserError('BAD_ARGUMENT', `the file has several lists of objects, ${pathsOf(lists)}; ${remedy}`);
+}
+
+export function noListAt(path: string, lists: readonly List[]): MerganserError {
+  const remedy = lists.length === 0 ? 'omit --path' : `choose from ${pathsOf(lists)}`;
+  return new MerganserError('BAD_ARGUMENT', `there is no list of objects at ${describeValue(path)}; ${remedy}`);
 }
 
 /** The outermost lists. */
@@ -102,11 +107,7 @@ function recordsAt(doc: Doc, path: string, options: RecordOptions): Doc[] {
     const hasKeys = !Array.isArray(value) || value.includes(null);
     return entriesOf(value).map(([key, part]) => ({ key: [...keys, key].join(ID_SEPARATOR), hasKeys, part }));
   });
-  if (found.length === 0 || !entries.every(({ part }) => isPlainObject(part))) {
-    const lists = listsIn(doc, []);
-    const remedy = lists.length === 0 ? 'omit --path' : `choose from ${pathsOf(lists)}`;
-    throw new MerganserError('BAD_ARGUMENT', `there is no list of objects at ${describeValue(path)}; ${remedy}`);
-  }
+  if (found.length === 0 || !entries.every(({ part }) => isPlainObject(part))) throw noListAt(path, listsIn(doc, []));
   const docs = entries.map(({ part }) => part as Doc);
   if (!entries.some(({ hasKeys }) => hasKeys)) return docs;
   const names = new Set(docs.flatMap((one) => Object.keys(one)));

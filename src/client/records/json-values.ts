@@ -35,3 +35,8 @@ export function withStoredType(value: unknown, type: FieldType | undefined): unk
   if (type === 'boolean') return valueAs(type, value) ?? value;
   return /^-?(?:\d+|\d{1,8}\.\d{1,7})$/.test(value) ? (valueAs('point', value) ?? value) : value;
 }
+
+export function isDeeperThan(levels: number, value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  return levels === 0 || Object.values(value).some((part) => isDeeperThan(levels - 1, part));
+}

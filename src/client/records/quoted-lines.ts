@@ -54,14 +54,15 @@ export class QuotedLines implements RecordFormat {
   }
 
   read(text: string, isLast: boolean): FileRecord[] {
-    const whole = this.#rest + text;
-    const end = isLast ? whole.length : Math.max(whole.lastIndexOf('\n'), whole.lastIndexOf('\r')) + 1;
-    this.#rest = whole.slice(end);
+    // Only the new text is searched and sliced, because the rest can be long.
+    const end = isLast ? text.length : Math.max(text.lastIndexOf('\n'), text.lastIndexOf('\r')) + 1;
+    const lines = end === 0 && !isLast ? '' : this.#rest + text.slice(0, end);
+    this.#rest = lines === '' ? this.#rest + text : text.slice(end);
     if (this.#rest.length > MAX_RECORD_CHARACTERS)
       throw new MerganserError(
         'BAD_ARGUMENT',
         `a line is longer than ${MAX_RECORD_CHARACTERS >> 20} MB; is the file CSV?`,
       );
-    return this.#table.read(unquoted(whole.slice(0, end)), isLast);
+    return this.#table.read(unquoted(lines), isLast);
   }
 }

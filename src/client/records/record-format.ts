@@ -1,4 +1,5 @@
 /** What the readers of tables and of JSON have in common. */
+import { MAX_VALUE_DEPTH } from '../../base/limits.js';
 
 export const FIELD_TYPES = ['text', 'number', 'boolean', 'json'] as const;
 export type FieldType = (typeof FIELD_TYPES)[number];
@@ -73,3 +74,6 @@ export interface RecordFormat {
 export const DEFAULT_ID = 'id';
 /** Without a limit, one missing quote would bring the rest of the file into memory. */
 export const MAX_RECORD_CHARACTERS: number = 16 << 20;
+/** Deeper JSON could overflow the stack. It is more than a value may have, because an import skips parts of a file. */
+export const MAX_JSON_DEPTH = 500;
+export const TOO_DEEP: string = `the JSON is nested too deeply; a value may have ${MAX_VALUE_DEPTH} levels, so flatten it or make it a text`;

@@ -1,6 +1,7 @@
 /** Finds the delimiter and the header of a table, below any title. */
 import { describeValue } from '../../base/argument.js';
 import { lineError } from '../../base/file-decoder.js';
+import { MAX_DOCUMENT_FIELDS } from '../../base/limits.js';
 import { valueAs } from './column-types.js';
 import { cellText, type Row, rowsIn } from './csv.js';
 import type { RecordOptions } from './record-format.js';
@@ -42,6 +43,11 @@ export function findHeader(sample: string, options: RecordOptions, delimiters: r
     );
   const row = named?.row ?? likelyHeader(rows, length);
   if (row === undefined) throw lineError(1, 'the file is empty');
+  if (widthOf(row) > MAX_DOCUMENT_FIELDS)
+    throw lineError(
+      row.line,
+      `the header has more than ${MAX_DOCUMENT_FIELDS} columns, the most fields of a document; remove some, or split the file`,
+    );
   const table = named?.table ?? best;
   const below = table.rows.filter((other) => other.line > row.line && widthOf(other) > 0).slice(0, HEAD_ROWS - 2);
   // R's write.table gives its row names no cell in the header.

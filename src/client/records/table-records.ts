@@ -6,7 +6,9 @@ import { cellText, contentOf, type Row, rowsIn } from './csv.js';
 import {
   DEFAULT_ID,
   type FileRecord,
+  MAX_JSON_DEPTH,
   MAX_RECORD_CHARACTERS,
+  TOO_DEEP,
   type RecordFormat,
   type RecordOptions,
   type SheetRows,
@@ -14,6 +16,7 @@ import {
 import { checkTypedNames, numberedIds, ID_REMEDY, ID_SEPARATOR, idNamesIn, listNames } from './record-ids.js';
 import { findHeader, type Header, widthOf } from './table-header.js';
 import { footerStart, hasSums, hasTypes, hasUnits, SUM_LABEL, type TableShape } from './other-rows.js';
+import { isDeeperThan } from './json-values.js';
 import { withMerged } from './merged-cells.js';
 import { Subtotals } from './subtotals.js';
 
@@ -49,6 +52,8 @@ export class TableRecords implements RecordFormat {
   /** The incomplete last row, and its line. */
   #rest = '';
   #line = 1;
+  /** Texts that follow `#rest`, and are not parsed yet. */
+  #held: string[] = [];
   #previous: Row | undefined;
   /** Sums and remarks, which are records only if another record follows them. */
   #footer: readonly Row[] = [];
@@ -74,7 +79,27 @@ export class TableRecords implements RecordFormat {
     if (sample.slice(0, start).trim() !== '') this.#note(line, 'this is the header; the lines above it are skipped');
   }
 
+  /**
+   * An incomplete row is parsed again only once its length has doubled, so that a long one takes linear time. The result
+   * is that of parsing each text at once, because the rows of the first text decide the types and the ids.
+   */
   read(text: string, isLast: boolean): FileRecord[] {
+    this.#held.push(text);
+    const heldLength = this.#held.reduce((sum, { length }) => sum + length, 0);
+    const { length } = this.#rest;
+    if (!isLast && heldLength < length && length + heldLength <= MAX_RECORD_CHARACTERS) return [];
+    const texts = this.#held.splice(0);
+    if (texts.length > 1) {
+      const [, next] = rowsIn(this.#rest + texts.join(''), this.#header.delimiter, this.#line, 2);
+      while (texts.length > 1 && this.#rest.length + (texts[0] as string).length < (next?.start ?? Infinity))
+        this.#rest += texts.shift() as string;
+    }
+    const [first = '', ...later] = texts;
+    const records = this.#parse(first, isLast && later.length === 0);
+    return records.concat(...later.map((one, i) => this.read(one, isLast && i === later.length - 1)));
+  }
+
+  #parse(text: string, isLast: boolean): FileRecord[] {
     const whole = this.#rest + text;
     const rows = rowsIn(whole, this.#header.delimiter, this.#line);
     const open = isLast ? undefined : rows.pop();
@@ -235,6 +260,7 @@ export class TableRecords implements RecordFormat {
         throw lineError(line, `${describeValue(cell)} is in column ${i + 1}, which has no name; ${remedy}`);
       }
       const value = valueOf(column, trimmed);
+      if (column.type === 'json' && isDeeperThan(MAX_JSON_DEPTH, value)) throw lineError(line, TOO_DEEP);
       if (value === undefined && column.hasMarks && isMissing(trimmed)) {
         if (isFormulaError(trimmed))
           this.#note(

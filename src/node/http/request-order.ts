@@ -3,7 +3,8 @@
  *
  * A client may send many requests at once (pipelining), and Node.js reports them in the same turn of the event loop. If
  * all were executed in that turn, 64 kB of requests could occupy the node for seconds, and fill its memory with
- * answers. So pipelined requests wait, and a connection with too many waiting requests is closed.
+ * answers. So pipelined requests wait. If too many do, the next one is answered with an error in its turn, and the
+ * connection is then closed.
  *
  * The waiting requests of all connections share about `TURN_MS` of each turn. Executing only one per turn would be too
  * slow on a busy node, where turns are long.
@@ -18,6 +19,7 @@ import { nextTick, performance, setImmediate } from '../runtime/real-time.js';
 import { MerganserError } from '../../base/error.js';
 import { TURN_MS } from '../runtime/turn-queue.js';
 import { sendHeldAnswers } from './held-answers.js';
+import { refuse } from './refuse-connection.js';
 import { noteProgress, TEXT_BYTES, unfinishedHeadBytes } from '../runtime/private-apis/node/unfinished-head.js';
 import { unreadBytes } from '../runtime/private-apis/node/unread-body.js';
 import { requestBeingAnswered, stopParser } from '../runtime/private-apis/node/sockets.js';
@@ -49,9 +51,10 @@ export function inOrder(execute: RequestListener, refused: (error: MerganserErro
     const waiting = waitingBySocket.get(socket) ?? new Map<IncomingMessage, number>();
     waitingBySocket.set(socket, waiting.set(request, headBytes(request)));
     if (isOverLimit(waiting)) {
-      refused(tooMany(socket));
-      stopParser(socket);
-      return void socket.destroy();
+      const error = tooMany(socket);
+      refused(error);
+      discardInput(socket);
+      return void response.once('socket', () => refuse(socket, 503, error.code, error.message));
     }
     response.once('socket', () => {
       runSoon(() => {
@@ -82,6 +85,19 @@ function turnLimiter(): (work: () => void) => void {
   };
 }
 
+/** Reads on, because closing a socket with unread input would reset it, and the client could lose its answers. */
+function discardInput(socket: Socket): void {
+  stopParser(socket);
+  // A listener of its own takes the socket away from the parser, which must first finish its present bytes.
+  nextTick(
+    () =>
+      void socket
+        .removeAllListeners('data')
+        .on('data', () => undefined)
+        .resume(),
+  );
+}
+
 function isOverLimit(waiting: ReadonlyMap<IncomingMessage, number>): boolean {
   return waiting.size > MAX_WAITING || [...waiting.values()].reduce((sum, bytes) => sum + bytes) > MAX_HEAD_BYTES;
 }
@@ -106,6 +122,6 @@ function headBytes({ url = '', rawHeaders }: IncomingMessage): number {
 
 function tooMany({ remoteAddress }: Socket): MerganserError {
   const limits = `${MAX_WAITING} unanswered requests, or ${MAX_HEAD_BYTES >> 10} kB of their headers`;
-  const cause = `closed a connection from ${remoteAddress} with more than ${limits}`;
+  const cause = `refused a request from ${remoteAddress}, and all later ones of its connection, which has more than ${limits}`;
   return new MerganserError('QUEUE_FULL', `${cause}; a client should wait for answers, or open more connections`);
 }

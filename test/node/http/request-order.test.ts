@@ -87,15 +87,20 @@ it('a request is executed when the earlier ones of its connection are answered',
   socket.destroy();
   await closed;
 
-  const greedy = await pipeline(url, 1000, ['GET / HTTP/1.1']);
-  await once(greedy.resume(), 'close');
-  expect([executed.length, refused[0]?.code, refused[0]?.message]).toEqual([
-    4,
-    'QUEUE_FULL',
-    expect.stringContaining('more than 100 unanswered requests'),
-  ]);
+  const greedy = await pipeline(url, 5000, ['GET / HTTP/1.1']);
+  const answers = text(greedy);
+  await vi.waitFor(() => expect(refused).toHaveLength(1), BUSY);
+  expect([executed.length, refused[0]?.code]).toEqual([4, 'QUEUE_FULL']);
+  for (let answered = 3; answered < 3 + 101; answered++) {
+    await vi.waitFor(() => expect(executed.length).toBe(answered + 1), { interval: 1 });
+    executed[answered]?.end();
+  }
+  // Each executed request has its answer, and the next one an error.
+  expect((await answers).match(/(?<=HTTP\/1\.1 )\d+/g)).toEqual([...Array(101).fill('200'), '503']);
+  expect(await answers).toMatch(/QUEUE_FULL/);
+  expect(await answers).toMatch(/more than 100 unanswered requests/);
   // The parser has read no more after the one that was refused.
-  expect([arrived.size, refused.length]).toEqual([3 + 102, 1]);
+  expect([arrived.size, executed.length, refused.length]).toEqual([3 + 102, 3 + 101, 1]);
 });
 
 it.each([

@@ -10,6 +10,7 @@ import { RedisError } from '../resp/redis-error.js';
 
 const ANY_TEXT = '*';
 const ANY_CHARACTER = '?';
+const FIRST_SURROGATE = 0xd800;
 
 /** Precedes each literal in a parsed pattern, so that a literal `*` or `?` differs from the wildcards. */
 const LITERAL = '\\';
@@ -39,26 +40,24 @@ export class Glob {
   matches(text: string): boolean {
     const parts = this.#parts;
     if (parts.length === 1 && parts[0] === ANY_TEXT) return true;
-    const characters = Array.from(text);
     let textAt = 0;
     let partAt = 0;
     // The last `*` so far (-1: none), and the end of the text that it covers.
     let starAt = -1;
     let starEnd = 0;
-    while (textAt < characters.length) {
+    while (textAt < text.length) {
       const part = parts[partAt];
       if (part === ANY_TEXT) {
-        starAt = partAt;
-        partAt++;
-        starEnd = textAt;
-      } else if (part !== undefined && matchesPart(part, characters[textAt] as string)) {
-        textAt++;
+        starAt = partAt++;
+        if (partAt === parts.length) return true;
+        textAt = starEnd = nextCandidate(parts[partAt] as Part, text, textAt);
+      } else if (part !== undefined && matchesPart(part, text, textAt)) {
+        textAt = afterCharacter(text, textAt);
         partAt++;
       } else if (starAt >= 0) {
-        // A mismatch: the last `*` covers one more character, and the comparison starts again after it.
-        starEnd++;
-        textAt = starEnd;
+        // A mismatch: the last `*` covers more characters, and the comparison starts again after it.
         partAt = starAt + 1;
+        textAt = starEnd = nextCandidate(parts[partAt] as Part, text, afterCharacter(text, starEnd));
       } else return false;
     }
     // The text is used up, so only stars may remain in the pattern.
@@ -66,9 +65,22 @@ export class Glob {
   }
 }
 
-function matchesPart(part: Part, character: string): boolean {
+function afterCharacter(text: string, at: number): number {
+  return at + ((text.codePointAt(at) as number) > 0xffff ? 2 : 1);
+}
+
+/** Skips the characters that cannot match a literal. A surrogate is not searched, because it could be half of a pair. */
+function nextCandidate(part: Part, text: string, from: number): number {
+  if (typeof part !== 'string' || !part.startsWith(LITERAL) || part.charCodeAt(LITERAL.length) >= FIRST_SURROGATE)
+    return from;
+  const at = text.indexOf(part.charAt(LITERAL.length), from);
+  return at < 0 ? text.length : at;
+}
+
+function matchesPart(part: Part, text: string, at: number): boolean {
   if (typeof part === 'string')
-    return part === ANY_CHARACTER || part.codePointAt(LITERAL.length) === character.codePointAt(0);
+    return part === ANY_CHARACTER || part.codePointAt(LITERAL.length) === text.codePointAt(at);
+  const character = text.slice(at, afterCharacter(text, at));
   return part.ranges.some(([from, to]) => from <= character && character <= to) !== part.isNegated;
 }
 
