@@ -1,4 +1,6 @@
 /** `merganser import` and `merganser export` with `--collection`: documents as the records of CSV or JSON files. */
+import { tmpdir } from 'node:os';
+import { dirname } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { describeValue } from '../base/argument.js';
 import { checkCollectionName, documentPrefix } from '../base/collection-name.js';
@@ -11,7 +13,9 @@ import { DEFAULT_ID, type FileRecord, type RecordOptions } from '../client/recor
 import { linesIn } from '../node/storage/lines.js';
 import type { StoredPolicy } from '../store/features/collections/policy.js';
 import type { ImportSummary } from '../store/api/export/key-import.js';
-import { type ExportFlags, exportKeys, type ImportFlags, importPath, readExport, summaryOf } from './export.js';
+import { type ExportFlags, exportKeys, type ImportFlags, importPath, summaryOf } from './export.js';
+import { isStream, STDIO } from './files.js';
+import { RowSpool } from './row-spool.js';
 import { ProgressLine } from './progress-line.js';
 import { DEFAULT_ADDRESS, get, post } from './request.js';
 import { contentOf, nameOf, uploadText } from './upload.js';
@@ -109,33 +113,44 @@ async function sendRecords(
 export async function exportRecords(file: string, flags: ExportFlags & RecordFlags): Promise<void> {
   const { at = DEFAULT_ADDRESS, id = DEFAULT_ID, format = /\.csv$/i.test(file) ? 'csv' : 'jsonl' } = flags;
   const prefix = documentPrefix(checkCollectionName(flags.collection));
-  // The header needs the fields of all documents, so a table takes two passes.
-  const columns = new Set([id]);
-  if (format === 'csv') {
-    const found = new Set<string>();
-    for await (const fields of documentsIn(await readExport(at, prefix), prefix, id))
-      for (const name of fields.keys()) found.add(name);
-    const order = await get<string[]>(at, columnsPath(flags.collection)).catch(() => []);
-    for (const name of [...order, ...found]) columns.add(name);
+  if (format === 'jsonl')
+    return exportKeys(file, { ...flags, prefix }, (content) => jsonLinesOf(documentsIn(content, prefix, id)));
+  const order = await get<string[]>(at, columnsPath(flags.collection)).catch(() => []);
+  const spool = new RowSpool(file === STDIO || (await isStream(file)) ? tmpdir() : dirname(file));
+  try {
+    const columns = new Set([id, ...order]);
+    await exportKeys(file, { ...flags, prefix }, (content) =>
+      tableOf(documentsIn(content, prefix, id), columns, spool),
+    );
+  } finally {
+    await spool.close();
   }
-  await exportKeys(file, { ...flags, prefix }, async function* (content) {
-    // Without a byte order mark, Excel does not read UTF-8.
-    let text = format === 'csv' ? `\uFEFF${csvLine([...columns])}` : '';
-    for await (const fields of documentsIn(content, prefix, id)) {
-      text += format === 'csv' ? rowOf(fields, columns) : `${JSON.stringify(Object.fromEntries(fields))}\n`;
-      if (text.length < CHUNK_CHARACTERS) continue;
-      yield Buffer.from(text);
-      text = '';
-    }
-    yield Buffer.from(text);
-  });
 }
 
-function rowOf(fields: Fields, columns: ReadonlySet<string>): string {
-  const added = [...fields.keys()].find((name) => !columns.has(name));
-  if (added === undefined) return csvLine(Array.from(columns, (name) => fields.get(name)));
-  const cause = `the field ${describeValue(added)} was added during the export`;
-  throw new MerganserError('BAD_ARGUMENT', `${cause}; repeat it, or use --format jsonl`);
+async function* jsonLinesOf(documents: AsyncIterable<Fields>): AsyncGenerator<Uint8Array> {
+  let text = '';
+  for await (const fields of documents) {
+    text += `${JSON.stringify(Object.fromEntries(fields))}\n`;
+    if (text.length < CHUNK_CHARACTERS) continue;
+    yield Buffer.from(text);
+    text = '';
+  }
+  yield Buffer.from(text);
+}
+
+/** @param columns the first columns; receives the others */
+async function* tableOf(
+  documents: AsyncIterable<Fields>,
+  columns: Set<string>,
+  spool: RowSpool,
+): AsyncGenerator<Uint8Array> {
+  for await (const fields of documents) {
+    for (const name of fields.keys()) columns.add(name);
+    await spool.add(csvLine([...columns].map((name) => fields.get(name))), columns.size);
+  }
+  // Without a byte order mark, Excel does not read UTF-8.
+  yield Buffer.from(`\uFEFF${csvLine([...columns])}`);
+  yield* spool.text(columns.size);
 }
 
 /** The documents of an export, each with its id as the first field. */

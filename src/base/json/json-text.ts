@@ -20,6 +20,8 @@ import { BYTES, EncodedJson, isAmbiguous, OBJECT } from './json-value.js';
 
 /** Encoded bytes that are translated to one piece. A multiple of three, because base64 encodes three bytes together. */
 const STEP_BYTES = 3 << 10;
+/** Strings are several times faster. */
+const STRING_STEP_BYTES = 32 << 10;
 const [QUOTE, BACKSLASH, COMMA, SPACE, DOLLAR] = [0x22, 0x5c, 0x2c, 0x20, 0x24];
 /** The JSON escape sequences by character code. The backslash is the highest character that needs one. */
 const ESCAPES = Array.from({ length: BACKSLASH + 1 }, (_, code) =>
@@ -68,12 +70,14 @@ interface Open {
 
 class JsonText {
   readonly #reader: Reader;
+  readonly #words: DataView;
   readonly #writer = new Writer();
   /** The stack of partly written values, the innermost last. It replaces recursion, so that the work can pause. */
   readonly #open: Open[] = [];
 
   constructor(encoded: Uint8Array) {
     this.#reader = new Reader(encoded);
+    this.#words = new DataView(encoded.buffer, encoded.byteOffset, encoded.length);
     this.#beginValue();
   }
 
@@ -98,7 +102,7 @@ class JsonText {
     }
     if (open.kind === ANY_STRING || open.kind === ANY_BYTES) {
       const start = reader.position;
-      reader.position += Math.min(open.left, STEP_BYTES);
+      reader.position += Math.min(open.left, open.kind === ANY_STRING ? STRING_STEP_BYTES : STEP_BYTES);
       open.left -= reader.position - start;
       if (open.kind === ANY_STRING) return this.#writeEscaped(start, reader.position);
       return this.#writeAscii(toBase64url(reader.source.subarray(start, reader.position)));
@@ -149,11 +153,16 @@ class JsonText {
   /** Writes a part of the encoded value as the content of a JSON string. */
   #writeEscaped(start: number, end: number): void {
     const { source } = this.#reader;
+    let plainFrom = start;
     for (let at = start; at < end; at++) {
+      while (at + 4 < end && isPlainWord(this.#words.getInt32(at, true))) at += 4;
       const byte = source[at] as number;
-      if (byte < SPACE || byte === QUOTE || byte === BACKSLASH) this.#writeAscii(ESCAPES[byte] as string);
-      else this.#writer.byte(byte);
+      if (byte >= SPACE && byte !== QUOTE && byte !== BACKSLASH) continue;
+      this.#writer.append(source, plainFrom, at);
+      this.#writeAscii(ESCAPES[byte] as string);
+      plainFrom = at + 1;
     }
+    this.#writer.append(source, plainFrom, end);
   }
 
   #writeAscii(text: string): void {
@@ -161,6 +170,12 @@ class JsonText {
     const { buffer } = this.#writer;
     for (let i = 0; i < text.length; i++) buffer[start + i] = charCodeAt.call(text, i);
   }
+}
+
+/** Whether none of four bytes needs an escape. Subtracting n sets the top bit of a byte below n. */
+function isPlainWord(word: number): boolean {
+  const below = ((word - 0x20202020) | ((word ^ 0x22222222) - 0x01010101) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & ~word;
+  return (below & 0x80808080) === 0;
 }
 
 function scalarText(value: unknown): string {

@@ -21,6 +21,7 @@
  * Cost: 4 bytes per register in use, or 16 KiB for more than 2,048. Hashing a short element takes about 10 ns, an
  * estimate after a change 20 µs.
  */
+import { countBits, zeroBytes } from '../../base/bits.js';
 import { mix } from '../../base/hash.js';
 
 const INDEX_BITS = 14;
@@ -37,6 +38,7 @@ const RANK_MASK = (1 << RANK_FIELD_BITS) - 1;
 export const MAX_SPARSE = 2048;
 /** Initial capacity of the sparse list. */
 const FIRST_SPARSE = 8;
+const TOP_BITS = 0x80808080 | 0;
 
 export function entryWith(index: number, rank: number): number {
   return (index << RANK_FIELD_BITS) | rank;
@@ -108,11 +110,43 @@ export class Registers {
 
   /** Merges `other` by taking the maximum of each register. Returns whether any register was raised. */
   join(other: Registers): boolean {
+    if (other.#dense !== undefined) return this.#joinDense(this.#dense ?? this.#toDense(), other.#dense);
     let changed = false;
     other.forEach((entry) => {
       if (this.raise(entry)) changed = true;
     });
     return changed;
+  }
+
+  /** Joins four registers at a time. Ranks are below 128, so the top bit of each byte is free for its comparison. */
+  #joinDense(dense: Uint8Array, other: Uint8Array): boolean {
+    const [words, otherWords] = [new Int32Array(dense.buffer), new Int32Array(other.buffer)];
+    let differences = 0;
+    let empty = 0;
+    for (let i = 0; i < REGISTERS / 4; i++) {
+      const own = words[i] as number;
+      const theirs = otherWords[i] as number;
+      // 0xff in each byte in which `own` is at least `theirs`.
+      const stays = Math.imul((((own | TOP_BITS) - theirs) & TOP_BITS) >>> 7, 0xff);
+      const joined = (own & stays) | (theirs & ~stays);
+      differences |= joined ^ own;
+      empty += countBits(zeroBytes(joined));
+      words[i] = joined;
+    }
+    this.#used = REGISTERS - empty;
+    if (differences !== 0) this.#estimate = -1;
+    return differences !== 0;
+  }
+
+  /** Like `forEach`, for the registers that are higher than those of `other`. The visitor may raise `other`. */
+  forEachAbove(other: Registers, visit: (entry: number) => void): void {
+    const [dense, otherDense] = [this.#dense, other.#dense];
+    if (dense === undefined || otherDense === undefined)
+      return this.forEach((entry) => rankOf(entry) > other.rank(indexOf(entry)) && visit(entry));
+    const [words, otherWords] = [new Int32Array(dense.buffer), new Int32Array(otherDense.buffer)];
+    for (let i = 0; i < REGISTERS / 4; i++)
+      for (let index = 4 * i; words[i] !== otherWords[i] && index < 4 * i + 4; index++)
+        if ((dense[index] as number) > (otherDense[index] as number)) visit(entryWith(index, dense[index] as number));
   }
 
   /** Visits the entry of each register that is not 0, in ascending order. */
@@ -146,11 +180,10 @@ export class Registers {
 
   #histogram(): Int32Array {
     const ranks = new Int32Array(MAX_RANK + 1);
+    const dense = this.#dense;
+    if (dense === undefined) this.forEach((entry) => ranks[rankOf(entry)]!++);
+    else for (let index = 0; index < REGISTERS; index++) ranks[dense[index] as number]!++;
     ranks[0] = REGISTERS - this.#used;
-    this.forEach((entry) => {
-      const rank = rankOf(entry);
-      ranks[rank] = (ranks[rank] as number) + 1;
-    });
     return ranks;
   }
 

@@ -186,9 +186,9 @@ function jointRegisters(parts: Parts<UniquePart>): Registers {
   return all;
 }
 
-/** Encodes the combined registers of all parts, as input for `addRegisters` or `JointEstimate`. */
-export function registersOf(slots: Slots, head: number): Uint8Array {
-  return encodeRegisters(jointRegisters(partsOf(slots, head)));
+/** The combined registers of all parts. The caller must not change them. */
+export function registersOf(slots: Slots, head: number): Registers {
+  return jointRegisters(partsOf(slots, head));
 }
 
 /** A copy of the combined registers of all parts. */
@@ -208,33 +208,13 @@ export function decodeRegisters(bytes: Uint8Array): Registers {
   return readWhole(r.byte(), r);
 }
 
-/** Adds all elements of another estimate. Errors: MALFORMED_MESSAGE; then nothing has changed. */
-export function addRegisters(slots: Slots, head: number, actor: number, dot: number, bytes: Uint8Array): number {
-  const registers = decodeRegisters(bytes);
+/** Adds all elements of another estimate. */
+export function addRegisters(slots: Slots, head: number, actor: number, dot: number, registers: Registers): number {
   if (registers.used === 0) return recordChange(slots, head, actor, dot);
   const newHead = prepareWrite(slots, head, actor, dot);
   const part = firstPart(slots, newHead);
-  registers.forEach((entry) => raiseRegister(part, entry, actor, dot));
+  registers.forEachAbove(part.registers, (entry) => raiseRegister(part, entry, actor, dot));
   return newHead;
-}
-
-/** Estimates the size of the union of several sketches, by merging them into a single set of registers. */
-export class JointEstimate {
-  readonly #all = new Registers();
-
-  /** Adds a sketch. @param bytes its registers, as encoded by `registersOf` */
-  add(bytes: Uint8Array): void {
-    this.#all.join(decodeRegisters(bytes));
-  }
-
-  count(): number {
-    return this.#all.estimate();
-  }
-
-  /** The registers, for `addRegisters`. */
-  encode(): Uint8Array {
-    return encodeRegisters(this.#all);
-  }
 }
 
 /** The estimated number of distinct elements, as an integer. */

@@ -34,7 +34,11 @@ export function markIfPartial(store: WatchedStore, access: Access, others: Other
  * Removes the incomplete mark, and sets the imported expiry. The mark has taken the place of the key's default
  * expiry, so without an imported expiry, the default is applied again.
  */
-export function markComplete(store: WatchedStore, access: Access, { key, expireAt }: PlainKey): void {
+export function markComplete(
+  store: WatchedStore,
+  access: Access,
+  { key, expireAt }: Pick<PlainKey, 'key' | 'expireAt'>,
+): void {
   const time = expireAt ?? (isIncomplete(access, key) ? access.defaultTime(key) : undefined);
   if (time === undefined) return;
   // "Never" wins over the expiry that a concurrent deletion of the former key has kept.

@@ -5,6 +5,8 @@ import { finish, listAll } from '../../../base/steps.js';
 import type { Access } from '../../writes/access.js';
 import { expiryTime } from '../../data-types/expiry/key-expiry.js';
 import type { PlainKey } from '../../data-types/formats/key-format.js';
+import { dataTypeOf } from '../../data-types/data-type.js';
+import { elementCopier } from './element-copy.js';
 import { markComplete, type StoreWithSteps } from './partial-key.js';
 import { checkSetting, newCheckOfParts, plainWrites, readPlainKey, withPresentSetting } from './plain-key.js';
 import { longWork } from '../../../base/long-work.js';
@@ -30,8 +32,7 @@ export function writeWholeKey(store: StoreWithSteps, access: Access, key: string
     for (const part of parts) finish(check(part));
   }
   access.guard.atomically(() => {
-    // Regions may have created the key as several types. Each deletion uncovers the next one.
-    for (let deleted: string | undefined; store.type(key) !== deleted; store.delete(key)) deleted = store.type(key);
+    deleteAllTypes(store, key);
     for (const part of parts)
       for (const write of plainWrites(store, access, part)) {
         write();
@@ -39,4 +40,26 @@ export function writeWholeKey(store: StoreWithSteps, access: Access, key: string
       }
     if (first !== undefined) markComplete(store, access, parts.at(-1) as PlainKey);
   });
+}
+
+/** Replaces `to` with a copy of another key and its expiry, or changes nothing. Errors: as `writeWholeKey`. */
+export function copyWholeKey(store: StoreWithSteps, access: Access, from: string, to: string): void {
+  const { replica } = access;
+  for (const cell of replica.cells.cellsOfKey(from)) replica.resolveTree(cell);
+  const type = access.typeOf(from);
+  const copyTo = type === undefined ? undefined : elementCopier(access, dataTypeOf(type).crdt.tag, from);
+  if (type === undefined || copyTo === undefined)
+    return writeWholeKey(store, access, to, readWholeKey(store, access, from));
+  const expireAt = expiryTime(access, type, from);
+  access.guard.checkMemory();
+  access.guard.atomically(() => {
+    deleteAllTypes(store, to);
+    copyTo(to);
+    markComplete(store, access, { key: to, ...(expireAt !== NEVER && { expireAt }) });
+  });
+}
+
+/** Regions may have created the key as several types. Each deletion uncovers the next one. */
+function deleteAllTypes(store: StoreWithSteps, key: string): void {
+  for (let deleted: string | undefined; store.type(key) !== deleted; store.delete(key)) deleted = store.type(key);
 }

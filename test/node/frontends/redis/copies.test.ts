@@ -1,7 +1,10 @@
-/** Copies that are refused change nothing. */
-import { beforeEach, expect, it } from 'vitest';
+/** A copy equals its source, and one that is refused changes nothing. */
+import { beforeEach, expect, it, vi } from 'vitest';
 import { markOf } from '../../../../src/base/databases.js';
 import { finish } from '../../../../src/base/steps.js';
+import { Listing } from '../../../../src/store/data-types/handles/listing.js';
+import { MapHandle } from '../../../../src/store/data-types/handles/map.js';
+import { SetHandle } from '../../../../src/store/data-types/handles/set.js';
 import { engineOf } from '../../../../src/store/engine.js';
 import type { Store } from '../../../../src/store/api/store.js';
 import { aNode, urlOf } from '../../nodes.js';
@@ -60,4 +63,45 @@ it('SWAPDB keeps two counters whose scales differ', async () => {
   store.counter(`${markOf(1)}k`).increment(7);
   expect(String(await call('SWAPDB 0 1'))).toMatch('another scale');
   expect([store.counter('k', { scale: 2 }).value(), store.counter(`${markOf(1)}k`).value()]).toEqual([1.25, 7]);
+});
+
+const VALUES = ['text', 7, -0, null, { a: [1, 'é'] }, new Uint8Array([0, 255]), 'x'.repeat(1_100_000)];
+const valueAt = (i) => (i < VALUES.length ? VALUES[i] : VALUES[i % 6]);
+
+it.each<[string, (key: string, i: number) => void, boolean]>([
+  ['set', (key, i) => store.set(key).add(`é${i}`), true],
+  ['list', (key, i) => store.list(key).prepend(valueAt(i)), true],
+  ['sorted set', (key, i) => store.sorted(key).increment(`m${i}`, (i % 7) - 2.5), true],
+  [
+    'map',
+    (key, i) => (i % 9 === 8 ? store.map(key).increment(`f${i}`, i - 17) : store.map(key).set(`f${i}`, valueAt(i))),
+    true,
+  ],
+  ['sorted set with infinity', (key, i) => store.sorted(key).set(`m${i}`, i || Infinity), false],
+  ['map with a set', (key, i) => (i === 5 ? store.map(key).add('tags', 'a') : store.map(key).set(`f${i}`, i)), false],
+  [
+    'map with an expiring field',
+    (key, i) => (store.map(key).set(`f${i}`, i), i === 5 && store.map(key).expire('f5', '1h')),
+    false,
+  ],
+])('a copy of a large %s equals it, and replaces all of its target', async (_, write, isDirect) => {
+  for (let i = 0; i < 600; i++) write('source', i);
+  store.expire('source', '1h');
+  // The remains of fields of other types lie in the way.
+  for (let i = 0; i < 700; i++) store.map('copy')[i % 2 ? 'enable' : 'increment'](`f${i}`);
+  const contentOf = (key) =>
+    JSON.stringify(
+      engineOf(store)
+        .readWholeKey(key)
+        .map((part) => ({ ...part, key: '' })),
+    );
+  const expected = contentOf('source');
+  const batches = vi.spyOn(Listing.prototype, 'batches');
+  const types = vi.spyOn(MapHandle.prototype, 'type');
+  const additions = vi.spyOn(SetHandle.prototype, 'add');
+  const replies = [await call('COPY source copy REPLACE'), await call('RENAME source moved')];
+  const usesExport = [batches, types, additions].some(({ mock }) => mock.calls.length > 0);
+  vi.restoreAllMocks();
+  expect([...replies, usesExport, store.type('source')]).toEqual([1, 'OK', !isDirect, undefined]);
+  expect([contentOf('copy') === expected, contentOf('moved') === expected]).toEqual([true, true]);
 });

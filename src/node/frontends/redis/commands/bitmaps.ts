@@ -4,6 +4,7 @@
  * A write copies the whole string, changes the copy, and stores it. Argument 0 of a request is the name of the command.
  */
 import { checkKeyCount } from '../execution/request-limits.js';
+import { BIT_OPERATIONS, combineInto, countOnes, positionOfBit } from '../strings/bit-words.js';
 import { bitfield } from '../strings/bitfield.js';
 import { BAD_OFFSET, bitAt, BITS_STAY, copyWithRoomFor, MAX_BITS, setBit, writtenRanges } from '../strings/bits.js';
 import { atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
@@ -59,21 +60,11 @@ export const BITMAPS: Commands = {
   bitfield_ro: bitfield({ isReadOnly: true }),
 };
 
-/** Combines a byte of one source of BITOP with the result so far, which is undefined for the first source. */
-type Combine = (soFar: number | undefined, byte: number) => number;
-
-const OPERATIONS: ReadonlyMap<string, Combine> = new Map<string, Combine>([
-  ['and', (soFar, byte) => (soFar ?? 0xff) & byte],
-  ['or', (soFar, byte) => (soFar ?? 0) | byte],
-  ['xor', (soFar, byte) => (soFar ?? 0) ^ byte],
-  ['not', (_, byte) => ~byte & 0xff],
-]);
-
 /** BITOP AND|OR|XOR|NOT TARGET KEY … Returns the length of the result. An empty result deletes the target. */
 function bitop({ strings, client: { permissions } }: Context, request: Request): number {
-  const combine = OPERATIONS.get(request.word(1));
-  if (combine === undefined) throw syntaxError();
-  if (request.word(1) === 'not' && request.count !== 4)
+  const operation = BIT_OPERATIONS.find((name) => name === request.word(1));
+  if (operation === undefined) throw syntaxError();
+  if (operation === 'not' && request.count !== 4)
     throw new RedisError('ERR BITOP NOT must be called with a single source key.');
   const target = request.key(2);
   const firstSource = 3;
@@ -84,8 +75,8 @@ function bitop({ strings, client: { permissions } }: Context, request: Request):
     const bytes = strings.bytes(request.key(at));
     // Shorter strings count as padded with zeros.
     if (bytes.length > result.length) result = Buffer.concat([result], bytes.length);
-    for (let i = 0; i < result.length; i++)
-      result[i] = combine(at === firstSource ? undefined : result[i], bytes[i] ?? 0);
+    if (at === firstSource && operation !== 'not') result.set(bytes);
+    else combineInto(result, bytes, operation);
   }
   const isEmpty = result.length === 0;
   // Deleting the target needs the permission to delete. So does overwriting a target that is not a string.
@@ -100,28 +91,6 @@ function offsetIn(request: Request, i: number): number {
   const offset = request.integer(i, BAD_OFFSET);
   if (offset < 0 || offset >= MAX_BITS) throw new RedisError(BAD_OFFSET);
   return offset;
-}
-
-/** Whether a byte begins at `bit`, and ends no later than `lastBit`. */
-function startsWholeByte(bit: number, lastBit: number): boolean {
-  return bit % 8 === 0 && bit + 7 <= lastBit;
-}
-
-function countOnes(bytes: Uint8Array, firstBit: number, lastBit: number): number {
-  let count = 0;
-  for (let bit = firstBit; bit <= lastBit;) {
-    const isWholeByte = startsWholeByte(bit, lastBit);
-    count += isWholeByte ? onesIn(bytes[bit / 8] as number) : bitAt(bytes, bit);
-    bit += isWholeByte ? 8 : 1;
-  }
-  return count;
-}
-
-function onesIn(byte: number): number {
-  let count = 0;
-  // Each round clears the lowest bit that is set.
-  for (let left = byte; left !== 0; left &= left - 1) count++;
-  return count;
 }
 
 /**
@@ -148,12 +117,8 @@ function findBit({ store, strings, reply }: Context, request: Request): void {
   const bytes = strings.bytes(request.key(1));
   const [from, to] = bitRangeIn(request, 3, bytes.length);
   if (bytes.length === 0 && store.type(request.key(1)) === undefined) return reply.integer(bit === 1 ? -1 : 0);
-  const byteWithoutBit = bit === 1 ? 0x00 : 0xff;
-  for (let at = from; at <= to; at++) {
-    // Skip a whole byte that lacks the bit: 7 positions here, and one more by the loop.
-    if (startsWholeByte(at, to) && bytes[at / 8] === byteWithoutBit) at += 7;
-    else if (bitAt(bytes, at) === bit) return reply.integer(at);
-  }
+  const position = positionOfBit(bytes, bit, from, to);
+  if (position >= 0) return reply.integer(position);
   // Without an end, the string counts as followed by zeros, unless the search starts beyond its end.
   const hasEnd = request.count > 4;
   const isFoundAfterString = bit === 0 && !hasEnd && from <= to;

@@ -1,11 +1,5 @@
-/**
- * Commands for HyperLogLogs: sketches that estimate a number of distinct elements. Their store type is `unique`.
- *
- * PFCOUNT of several keys and PFMERGE export each sketch, and merge the sketches in a temporary `JointEstimate`.
- */
-import { JointEstimate } from '../../../../crdt/sketches/unique.js';
-import { bytesIn } from '../../../../base/json/json-value.js';
-import type { PlainKey } from '../../../../store/data-types/formats/key-format.js';
+/** Commands for HyperLogLogs: sketches that estimate a number of distinct elements. Their store type is `unique`. */
+import { Registers } from '../../../../crdt/sketches/hyperloglog.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { checkNames } from '../execution/request-keys.js';
 import { wrongType } from '../resp/redis-error.js';
@@ -42,9 +36,7 @@ export const HYPERLOGLOGS: Commands = {
       const { store, reply } = context;
       if (request.count === 2) return reply.integer(store.unique(request.key(1)).count());
       checkKeyCount('PFCOUNT', request.count - 1);
-      const union = new JointEstimate();
-      forEachSketch(context, request, ({ value }) => union.add(bytesIn(value)));
-      return reply.integer(union.count());
+      return reply.integer(unionOf(context, request).estimate());
     },
   },
   pfmerge: {
@@ -56,27 +48,20 @@ export const HYPERLOGLOGS: Commands = {
     run(context, request) {
       // The first key is the target, and is also one of the sources.
       checkKeyCount('PFMERGE', request.count - 1);
-      const { store } = context;
-      const union = new JointEstimate();
-      forEachSketch(context, request, ({ value }) => union.add(bytesIn(value)));
-      const hasElements = union.count() > 0;
-      if (hasElements) {
-        store.addEstimate(request.key(1), union.encode());
-      }
+      const union = unionOf(context, request);
+      if (union.used > 0) context.store.addEstimate(request.key(1), union);
       context.reply.ok();
     },
   },
 };
 
-/**
- * Visits the sketch of each key in the request, in the export format, from which `bytesIn` extracts the bytes. Skips
- * absent keys. Errors: WRONGTYPE.
- */
-function forEachSketch(context: Context, request: Request, visit: (sketch: PlainKey) => void): void {
+/** The union of the sketches of all keys in the request. Errors: WRONGTYPE. */
+function unionOf({ store }: Context, request: Request): Registers {
+  const union = new Registers();
   for (let i = 1; i < request.count; i++) {
-    const key = request.key(i);
-    const type = context.store.type(key);
-    if (type !== undefined && type !== 'unique') throw wrongType();
-    for (const sketch of context.store.readWholeKey(key)) visit(sketch);
+    const type = store.type(request.key(i));
+    if (type === 'unique') union.join(store.registersOf(request.key(i)));
+    else if (type !== undefined) throw wrongType();
   }
+  return union;
 }

@@ -4,8 +4,6 @@
  *
  * Redis has bytes where the store has names and values: `redisName` and `redisValue` convert them.
  */
-import { decodeRegisters } from '../../../../crdt/sketches/unique.js';
-import { bytesIn } from '../../../../base/json/json-value.js';
 import type { PendingEntry, StreamGroup } from '../../../../store/data-types/handles/stream-group.js';
 import type { Stream } from '../../../../store/data-types/handles/stream.js';
 import type { Context } from '../execution/command.js';
@@ -41,11 +39,8 @@ export function readContent(context: Context, key: string): Content | undefined 
     return { type: 'hash', fields };
   }
   if (type === 'stream') return readStream(store.stream(key));
-  // A HyperLogLog, which Redis stores as a string. Export the key, and re-encode the HyperLogLog's registers.
-  if (type === 'unique') {
-    const [exported] = store.readWholeKey(key);
-    return exported && { type: 'string', value: stringOf(decodeRegisters(bytesIn(exported.value))) };
-  }
+  // Redis stores a HyperLogLog as a string.
+  if (type === 'unique') return { type: 'string', value: stringOf(store.registersOf(key)) };
   if (type !== 'sorted') throw new RedisError(`ERR Redis has no form for a ${type}`);
   const sorted = store.sorted(key);
   const members = sorted

@@ -13,7 +13,8 @@ import { RedisError } from '../resp/redis-error.js';
 /** Replaces `to` with a copy of `from`, or changes nothing. */
 export function copyKey({ store }: Context, from: string, to: string): void {
   refuseKeyInImport(store, to);
-  store.writeWholeKey(to, sourceOf(store, from));
+  checkSource(store, from);
+  store.copyWholeKey(from, to);
 }
 
 export function moveKey(context: Context, from: string, to: string): void {
@@ -22,13 +23,18 @@ export function moveKey(context: Context, from: string, to: string): void {
   context.strings.delete(from);
 }
 
-/** The content of a key. Errors: KEY_IN_IMPORT; ERR for a type such as a gauge or a bounded counter. */
+/** The content of a key. Errors: as `checkSource`. */
 export function sourceOf(store: Engine, key: string): PlainKey[] {
+  checkSource(store, key);
+  return store.readWholeKey(key);
+}
+
+/** Errors: KEY_IN_IMPORT; ERR for a type such as a gauge or a bounded counter. */
+function checkSource(store: Engine, key: string): void {
   refuseKeyInImport(store, key);
   const type = store.type(key);
   if (type !== undefined && !isImportable(type))
     throw new RedisError(`ERR a key of the type ${type} cannot be copied or moved`);
-  return store.readWholeKey(key);
 }
 
 /** A command fails rather than waits for an import, because the upload can be arbitrarily slow. */
