@@ -36,9 +36,9 @@ const MIN_SLOT_BYTES = 2;
 interface ContentCodec {
   /** Copies and frees the content. */
   readonly storage: EntryStorage;
-  write(slots: Slots, value: number, w: Writer): void;
+  write(slots: Slots, value: number, w: Writer, slot: number): void;
   /** Decodes and stores the content, and returns the reference to it. Errors: MALFORMED_MESSAGE. */
-  read(slots: Slots, r: Reader, isKnown: boolean): number;
+  read(slots: Slots, r: Reader, isKnown: boolean, actor: number): number;
 }
 
 interface ObjectCodec<T> {
@@ -100,20 +100,10 @@ export function stateWithContent(codec: ContentCodec): Pick<Crdt, CommonParts> {
   return {
     ...observedRemove(storage),
     ...REMOVED_SETTLE,
-    write(slots, head, w, top, since) {
-      const end = endOfChanges(slots, head, since);
-      w.uint(countSent(slots, head, end, since));
-      for (let slot = head; slot !== end; slot = slots.next(slot)) {
-        if (!isSent(slots, slot, since)) continue;
-        const { actor, dot, value } = slots.load(slot);
-        w.uint(withFlag(actor, value !== REMOVED));
-        writeDot(w, actor, dot, top);
-        if (value !== REMOVED) codec.write(slots, value, w);
-      }
-    },
+    write: (slots, head, w, top, since) => writeState(codec, slots, head, w, top, since),
     read: (slots, r, context) => readState(codec, slots, r, context),
     canonical: (slots, head, w) =>
-      writeCanonicalEntries(slots, head, w, (slot) => codec.write(slots, slots.value(slot), w)),
+      writeCanonicalEntries(slots, head, w, (slot) => codec.write(slots, slots.value(slot), w, slot)),
     clone: (slots, head) => cloneEntries(slots, head, storage),
     free(slots, head) {
       for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
@@ -123,6 +113,26 @@ export function stateWithContent(codec: ContentCodec): Pick<Crdt, CommonParts> {
       slots.freeChain(head);
     },
   };
+}
+
+/** `Crdt.write` for a state with content. */
+export function writeState(
+  codec: Pick<ContentCodec, 'write'>,
+  slots: Slots,
+  head: number,
+  w: Writer,
+  top: VersionVector,
+  since: VersionVector | undefined,
+): void {
+  const end = endOfChanges(slots, head, since);
+  w.uint(countSent(slots, head, end, since));
+  for (let slot = head; slot !== end; slot = slots.next(slot)) {
+    if (!isSent(slots, slot, since)) continue;
+    const { actor, dot, value } = slots.load(slot);
+    w.uint(withFlag(actor, value !== REMOVED));
+    writeDot(w, actor, dot, top);
+    if (value !== REMOVED) codec.write(slots, value, w, slot);
+  }
 }
 
 /** The receiver treats a missing entry as removed. So it needs all live slots, and of the others only the new dots. */
@@ -147,7 +157,7 @@ export function readState(codec: Pick<ContentCodec, 'read'>, slots: Slots, r: Re
     checkNewInChain(slots, head, actor);
     const dot = readDot(r, actor, context);
     const isKnown = context.known !== undefined && dot <= context.known.get(actor);
-    head = slots.push(head, actor, dot, hasFlag(actorAndFlag) ? codec.read(slots, r, isKnown) : REMOVED);
+    head = slots.push(head, actor, dot, hasFlag(actorAndFlag) ? codec.read(slots, r, isKnown, actor) : REMOVED);
   }
   return head;
 }

@@ -98,7 +98,7 @@ function writeCanonical(slots: Slots, head: number, w: Writer, isIncluded: (slot
 }
 
 /** Encodes the write to which the number in a slot refers (register-codec.ts). */
-function writeContent(slots: Slots, stored: number, w: Writer): void {
+export function writeContent(slots: Slots, stored: number, w: Writer): void {
   if (stored >= FIRST_BLOCK) slots.arena.appendTo(w, stored);
   else if (isEvicted(stored)) {
     w.uint(EVICTED);
@@ -107,7 +107,7 @@ function writeContent(slots: Slots, stored: number, w: Writer): void {
 }
 
 /** Validates and stores an encoded write. Returns the number for its slot. Errors: MALFORMED_MESSAGE. */
-function readContent(slots: Slots, r: Reader, isKnown: boolean): number {
+export function readContent(slots: Slots, r: Reader, isKnown: boolean): number {
   const start = r.position;
   // A write begins either with its time, or with a small code such as EVICTED.
   const first = r.uint();

@@ -75,6 +75,7 @@ import { ScaleConflicts } from './indexes/scale-conflicts.js';
 import { contributionOf, isSumsName, readEntry, SessionTotal } from './indexes/session-entries.js';
 import type { DecodedFrame } from './frames/decoded-frame.js';
 import type { SpendingRecord } from './spending-record.js';
+import { StringEdits } from './changes/string-edits.js';
 import type { PendingIndex } from './indexes/pending-index.js';
 import { OrderTrees } from './indexes/order-trees.js';
 import { Pager } from './paging/pager.js';
@@ -144,6 +145,7 @@ export class Replica {
   readonly containers: Containers;
   /** Sorted indexes of members, by score or name. */
   readonly orderTrees: OrderTrees;
+  readonly stringEdits: StringEdits = new StringEdits();
   /** Created by the first read that needs it. */
   pendingIndex: PendingIndex | undefined;
   /** All keys of users, by name. */

@@ -43,7 +43,8 @@ export type Outcome =
   | { readonly kind: 'applied'; readonly link: Link; readonly top: VersionVector; readonly cells: number }
   /**
    * Frames abbreviate the names of cells with numbers, and this frame uses a number that is undefined here or no longer
-   * valid. The receiver sends a NACK, so that the peer resends its changes and defines the numbers again.
+   * valid; or it has a patch of a value that is not here. The receiver sends a NACK, so that the peer resends its changes
+   * with definitions and whole values.
    */
   | { readonly kind: 'unusable'; readonly link: Link }
   /** The data would not fit into memory after the merge of a spooled frame. */

@@ -50,6 +50,7 @@ export class SendStream implements EncoderState {
   readonly openedAt: number;
   /** Whether the peer has sent an ACK on this link. Until then, it may still ask to resume a bulk transfer. */
   hasAcked = false;
+  nackedAt: number = Number.NEGATIVE_INFINITY;
   /** Decides which actors' changes are omitted, because the peer receives them from another node. */
   readonly lazyPush: LazyPush;
   /**

@@ -42,6 +42,7 @@ import type { FeedCheckpoints } from './feed-checkpoints.js';
 import { LazyPush } from './lazy-push.js';
 import { SendStream } from './send-stream.js';
 import type { ActorFilter } from './sent-changes.js';
+import { VALUE_PATCHES } from '../../base/protocol-version.js';
 
 const FIRST_EPOCH = 0;
 /** The position in the changes feed before all changes. */
@@ -51,6 +52,11 @@ const FEED_START = 0;
  * one message, it could be as large as the store, which would double the memory use of both nodes.
  */
 const FRAME_FRACTION = 0.5;
+/**
+ * After a NACK, values are sent whole for this long. A patch without its base delays all changes by a round trip, which
+ * regions that keep writing the same keys would otherwise cause with every other frame.
+ */
+const PATCH_PAUSE_MS = 10_000;
 
 export class Sender {
   readonly #replica: Replica;
@@ -120,7 +126,9 @@ export class Sender {
     const { confirmedDefinitions } = link.actors;
     const applied = base.clone();
     applied.meet(link.admittedMember.acknowledged);
-    const header = { epoch, seq, full, confirmedDefinitions, base, applied, protocol: link.protocol };
+    const { protocol } = link;
+    const mayPatch = protocol >= VALUE_PATCHES && now >= stream.nackedAt + PATCH_PAUSE_MS;
+    const header = { epoch, seq, full, confirmedDefinitions, base, applied, protocol, mayPatch };
     const bytes = encodeShortFrame(this.#replica, stream, header, this.#options.maxInFlightBytes * FRAME_FRACTION);
     // The frame has few cells but exceeds the byte limit, so send it as a bulk transfer after all.
     if (bytes === undefined) return this.#bulk.begin(link, stream, now);
@@ -168,6 +176,7 @@ export class Sender {
     if (epoch < stream.epoch) return;
     this.#beginEpoch(link, stream, vv, epoch + 1, now);
     stream.lazyPush.includesAll = true;
+    stream.nackedAt = now;
   }
 
   receiveWant(link: Link, want: Want, now: number): void {

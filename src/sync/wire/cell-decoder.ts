@@ -31,12 +31,14 @@ import type { Replica } from '../../store/replica/replica.js';
 import type { ActorNumbers } from './actor-numbers.js';
 import { CellBitSet } from './cell-bit-set.js';
 import { CellDefinitions } from './cell-definitions.js';
-import { BARE, DEFINED } from './cell-encoder.js';
+import { BARE, DEFINED, PATCHED } from './cell-encoder.js';
 import type { CellNumbers } from './cell-numbers.js';
 import { isUtf8 } from '../../base/is-utf8.js';
 import { map } from '../../crdt/containers/map.js';
 import { ROW_TAG, UNIFORM_ROW_TAG } from '../../crdt/row/row-codec.js';
 import { widthOf } from '../../crdt/row/stored-row.js';
+import { register } from '../../crdt/register/register.js';
+import { readPatched } from './value-patches.js';
 
 /** Translates the sender's numbers. */
 export interface PeerNumbers {
@@ -57,7 +59,7 @@ export interface StagedCells {
 
 /**
  * Decodes the rest of a message into `staging`, and creates the cells that it defines, without state. Returns
- * undefined, and creates nothing, if the message uses a cell number for which this node has no definition.
+ * undefined, and creates nothing, if this node lacks the definition of a cell number, or the base of a patch.
  * Errors: MALFORMED_MESSAGE, UNKNOWN_TYPE, TOO_MANY_KEYS.
  * @param top the sender's version vector; dots are encoded as distances below it
  */
@@ -133,7 +135,7 @@ class CellDecoder {
     this.#r = r;
   }
 
-  /** Reads all cells without changing the replica. Returns false if one of them has an unknown number. */
+  /** Reads all cells without changing the replica. Returns false for an unknown number or a missing base. */
   read(top: VersionVector, staging: Slots): boolean {
     try {
       return this.#readCells(top, staging);
@@ -162,18 +164,21 @@ class CellDecoder {
       const code = r.uint();
       const remote = numberAfter(previous, code);
       previous = remote;
-      const isBare = (code & BARE) !== 0;
       const isDefined = (code & DEFINED) !== 0;
-      if (isBare && !isDefined) throwMalformed('a cell has neither a definition nor a state');
+      const isBare = isDefined && (code & BARE) !== 0;
+      const isPatched = !isDefined && (code & PATCHED) !== 0;
       const type = isDefined ? this.#readDefinition(remote, isBare) : this.#typeOfEarlierCell(remote);
       if (type === undefined) return false;
       if (isBare) continue;
       if (SEEN_WITH_STATE.has(remote)) throwMalformed('a cell appears twice in a frame');
       SEEN_WITH_STATE.add(remote);
       this.#cellsWithState.push(remote);
-      const head = readState(type, staging, r, context);
+      if (isPatched && type !== register) throwMalformed('a cell has neither a definition nor a state');
+      const patched = isPatched ? readPatched(this.#replica, this.#toLocal(remote), staging, r, context) : undefined;
+      const head = patched?.head ?? readState(type, staging, r, context);
       this.#heads.push(head);
       this.#types.push(type);
+      if (patched?.lacksBase === true) return false;
       if (type !== map) continue;
       (this.#rowWidths ??= new Map()).set(remote, widthOf(staging, head));
       this.#rowFields += widthOf(staging, head);

@@ -32,10 +32,13 @@ import type { CellBitSet } from './cell-bit-set.js';
 import { map } from '../../crdt/containers/map.js';
 import { ROW_TAG, RowEncoder, UNIFORM_ROW_TAG } from '../../crdt/row/row-codec.js';
 import { isUniform } from '../../crdt/row/stored-row.js';
+import { patchesOf, writePatched } from './value-patches.js';
 
 /** The flags in the two lowest bits of a cell's code. */
 export const DEFINED = 1;
 export const BARE = 2;
+/** BARE without DEFINED means a register whose state has patches (value-patches.ts). */
+export const PATCHED: typeof BARE = BARE;
 
 /** The absence of the flag BARE. */
 const WITH_STATE = 0;
@@ -59,6 +62,9 @@ export class CellEncoder {
   appliedToRows: VersionVector | undefined;
   /** Whether the receiver can merge the output of `Crdt.writeBrief`. */
   mayBeBrief = false;
+  /** Whether long values may be sent as patches; and the bytes that the receiver must restore from those so far. */
+  mayPatch = false;
+  restoredBytes = 0;
   readonly #replica: Replica;
   readonly #w: Writer;
   /** The cells whose numbers the peer knows. */
@@ -113,6 +119,13 @@ export class CellEncoder {
     const parts = type.divide?.(slots, head, since, this.#partBytes);
     if (parts !== undefined) {
       this.writePart(cell, parts);
+      return true;
+    }
+    const mayPatch = this.mayPatch && since !== undefined && isLive && this.#defined.has(cell);
+    const patches = mayPatch ? patchesOf(this.#replica, cell, since) : undefined;
+    if (patches !== undefined) {
+      this.#writeHeader(cell, PATCHED);
+      this.restoredBytes += writePatched(this.#replica, head, this.#w, this.applied, patches);
       return true;
     }
     this.#writeHeader(cell, WITH_STATE);

@@ -196,7 +196,7 @@ export const STRINGS: Commands = {
       const before = strings.bytes(key);
       const value = editableCopy(before, before.length + request.length(2));
       value.set(request.bytesAt(2), before.length);
-      strings.setKeepingExpiry(key, value);
+      strings.editBytes(key, value, before.length, value.length);
       reply.integer(value.length);
     },
   },
@@ -354,7 +354,7 @@ function setRange({ strings, reply }: Context, request: Request): void {
   if (offset + part.length > MAX_VALUE_BYTES) throw new RedisError('ERR string exceeds maximum allowed size');
   const changed = editableCopy(value, offset + part.length);
   changed.set(part, offset);
-  strings.setKeepingExpiry(key, changed);
+  strings.editBytes(key, changed, Math.min(offset, value.length), offset + part.length);
   reply.integer(changed.length);
 }
 

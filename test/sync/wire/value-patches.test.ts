@@ -1,0 +1,163 @@
+/** A small change of a long value takes few bytes, and a receiver without the base gets the whole value. */
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { seeds } from '../../../property-tests/runs.js';
+import { BITMAPS } from '../../../src/node/frontends/redis/commands/bitmaps.js';
+import { STRINGS } from '../../../src/node/frontends/redis/commands/strings.js';
+import { Strings } from '../../../src/node/frontends/redis/strings/strings.js';
+import { CellEncoder } from '../../../src/sync/wire/cell-encoder.js';
+import { FRAME, NACK } from '../../../src/sync/wire/message.js';
+import { Random } from '../../../src/testing/random.js';
+import { Lab } from '../lab.js';
+
+const { write } = CellEncoder.prototype;
+const IGNORED = new Proxy({}, { get: () => () => undefined });
+
+/** Runs a Redis command on a string. */
+function run({ store }, ...words) {
+  const request = {
+    count: words.length,
+    key: (i) => words[i],
+    text: (i) => `${words[i]}`,
+    word: (i) => `${words[i]}`,
+    integer: (i) => words[i],
+    bigint: (i) => BigInt(words[i]),
+    clamped: (i) => words[i],
+    length: (i) => Buffer.byteLength(words[i]),
+    bytesAt: (i) => Buffer.from(words[i]),
+  };
+  ({ ...STRINGS, ...BITMAPS })[words[0]].run({ store, strings: new Strings(store), reply: IGNORED }, request);
+}
+
+function aCluster(count = 2) {
+  const lab = new Lab();
+  const nodes = ['us', 'eu', 'ap'].slice(0, count).map((name) => lab.start(name));
+  for (const [i, node] of nodes.entries()) for (const other of nodes.slice(0, i)) lab.link(node, other);
+  lab.run(2000);
+  const messages = (kind) => lab.sent.filter(([first]) => first === kind);
+  /** The bytes of all frames that a change causes. */
+  const bytesOf = (change) => {
+    lab.sent.length = 0;
+    change();
+    lab.run(300);
+    return lab.sent.reduce((sum, { length }) => sum + length, 0);
+  };
+  return { lab, nodes, messages, bytesOf };
+}
+
+const stateOf = ({ store }, key = 'k') => [store.register(key).get(), store.ttl(key)];
+/** Does not compress. */
+const textOf = (random, length) => Array.from({ length }, () => random.below(36).toString(36)).join('');
+const LONG = textOf(Random.seeded(1), 16_380);
+
+it.each([
+  ['a new expiry', ([us]) => us.store.expire('k', '2h')],
+  ['a new expiry in another region', ([, eu]) => eu.store.expire('k', '2h')],
+  ['the end of an expiry', ([us]) => us.store.persist('k')],
+  ['APPEND', ([us]) => run(us, 'append', 'k', 'long enough for a longer header')],
+  ['SETRANGE', ([us]) => (run(us, 'setrange', 'k', 5, 'é'), run(us, 'setrange', 'k', 16_400, 'beyond'))],
+  ['SETBIT', ([us]) => (run(us, 'setbit', 'k', 800, 1), run(us, 'setbit', 'k', 8 * 16_390, 0))],
+  ['BITFIELD', ([us]) => run(us, 'bitfield', 'k', 'incrby', 'u13', '1005', 77)],
+  ['an edit and an expiry', ([us]) => (run(us, 'append', 'k', 'x'), us.store.expire('k', '2h'))],
+])('%s does not send the value', (_, change) => {
+  const { nodes, messages, bytesOf } = aCluster();
+  expect(bytesOf(() => nodes[0].store.register('k').set(LONG, { ttl: '1h' }))).toBeGreaterThan(8000);
+  // A node's first frame with a key defines it, and has its whole value.
+  bytesOf(() => nodes[1].store.expire('k', '1h'));
+  for (let round = 0; round < 2; round++) {
+    expect(bytesOf(() => change(nodes))).toBeLessThan(1000);
+    expect(stateOf(nodes[1])).toEqual(stateOf(nodes[0]));
+    expect([messages(NACK).length, round > 0 || messages(FRAME).length > 0]).toEqual([0, true]);
+  }
+});
+
+it('an object keeps its value when only its expiry travels', () => {
+  const { nodes, bytesOf } = aCluster();
+  bytesOf(() => nodes[0].store.register('k').set({ cart: [LONG] }));
+  expect(bytesOf(() => nodes[0].store.expire('k', '2h'))).toBeLessThan(1000);
+  expect(stateOf(nodes[1])).toEqual([{ cart: [LONG] }, nodes[0].store.ttl('k')]);
+});
+
+it.each([
+  ['an edit survives', (us) => run(us, 'append', 'k', '!'), `${LONG}!`],
+  ['a new expiry does not survive', (us) => us.store.expire('k', '2h'), undefined],
+])('%s a concurrent deletion, and its frame is applied as a whole or not at all', (_, change, value) => {
+  const { lab, nodes, messages, bytesOf } = aCluster();
+  const [us, eu] = nodes;
+  bytesOf(() => us.store.register('k').set(LONG));
+  lab.hold(eu, us, true);
+  eu.store.delete('k');
+  us.store.increment('before');
+  change(us);
+  us.store.increment('after');
+  lab.run(100);
+  expect([messages(NACK).length, eu.store.keys()]).toEqual([1, []]);
+  lab.hold(eu, us, false);
+  lab.run(500);
+  for (const { store } of nodes)
+    expect([store.register('k').get(), store.counter('after').value()]).toEqual([value, 1]);
+});
+
+it('an edit that was rolled back does not describe the write that gets its dot', () => {
+  const { nodes, messages, bytesOf } = aCluster();
+  const [us, eu] = nodes;
+  bytesOf(() => us.store.register('k').set(LONG));
+  bytesOf(() => {
+    expect(() => us.store.atomically(() => (run(us, 'append', 'k', 'undone'), JSON.parse('undo')))).toThrow(
+      SyntaxError,
+    );
+    us.store.register('k').set(LONG.slice(9));
+  });
+  expect([stateOf(eu)[0], messages(NACK).length]).toEqual([LONG.slice(9), 0]);
+});
+
+it('a damaged patch is refused, or sent again whole', () => {
+  // The end of the frame has the length, the range and the checksum.
+  for (let fromEnd = 1; fromEnd <= 13; fromEnd++) {
+    const { lab, nodes, bytesOf } = aCluster();
+    const [us, eu] = nodes;
+    bytesOf(() => us.store.register('k').set(LONG));
+    lab.hold(us, eu, true);
+    bytesOf(() => run(us, 'append', 'k', 'abc'));
+    const frame = lab.waiting(us, eu).find(([kind]) => kind === FRAME);
+    frame[frame.length - fromEnd] ^= 0x21;
+    lab.hold(us, eu, false);
+    lab.run(300);
+    const codes = eu.closed.map(({ code }) => code);
+    expect([codes, stateOf(eu)[0]]).toEqual(codes.length > 0 ? [['MALFORMED_MESSAGE'], LONG] : [[], `${LONG}abc`]);
+  }
+});
+
+it.each(seeds(6))('three regions end as they do without patches (seed %i)', (seed) => {
+  const hasOneWriter = seed % 2 === 0;
+  const [patched, whole] = [true, false].map((hasPatches) => {
+    const [random, { lab, nodes, messages }] = [Random.seeded(seed), aCluster(3)];
+    const writes = vi.spyOn(CellEncoder.prototype, 'write').mockImplementation(function (...rest) {
+      this.mayPatch &&= hasPatches;
+      return write.apply(this, rest);
+    });
+    onTestFinished(() => writes.mockRestore());
+    const states = [];
+    for (let round = 0; round < 12; round++) {
+      // The writes of a round are concurrent, so its result does not depend on how they travel.
+      for (let i = random.between(1, 8); i > 0; i--) {
+        const [node, key] = [hasOneWriter ? nodes[0] : random.pick(nodes), random.pick(['k', 'l'])];
+        const set = () => node.store.register(key).set(textOf(random, 1500), random.chance(50) ? { ttl: '1h' } : {});
+        const edits = [
+          () => run(node, 'append', key, textOf(random, 9)),
+          () => run(node, 'setrange', key, random.below(1600), 'é'),
+          () => run(node, 'setbit', key, random.below(13_000), random.below(2)),
+          () => node.store.expire(key, 3_600_000 + random.below(1000)),
+          () => node.store.persist(key),
+        ];
+        random.pick(node.store.type(key) ? [...edits, ...edits, set, () => node.store.delete(key)] : [set])();
+      }
+      lab.wait(11_000);
+      const [first, ...others] = nodes.map((node) => [stateOf(node, 'k'), stateOf(node, 'l')]);
+      expect(others).toEqual([first, first]);
+      states.push(first);
+    }
+    if (hasOneWriter) expect(messages(NACK)).toEqual([]);
+    return states;
+  });
+  expect(patched).toEqual(whole);
+});
