@@ -19,7 +19,7 @@ import type { Reader } from '../base/bytes.js';
 import { readEncoded } from '../base/encoded-items.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { MerganserError } from '../base/error.js';
-import { decodeLimited, readLimited } from '../base/limited-decoding.js';
+import { decoded, decodeLimited, readLimited } from '../base/limited-decoding.js';
 import { MAX_CLIENT_MESSAGE_BYTES, SMALL_VALUE_BYTES } from '../base/limits.js';
 import { entryOf, FIRST_REGISTERED_CODE } from './methods.js';
 import type { Operation, ShapeName } from './operands.js';
@@ -82,6 +82,8 @@ const NUMBERS: ShapeReader = {
   read(reader, operation) {
     operation.value = readLimited(reader);
   },
+  // The operation of an HTTP request has not passed `read`.
+  call: (handle, method, { value }) => (handle[method] as Method)(decoded(value)),
 };
 
 const TEXT: ShapeReader = {

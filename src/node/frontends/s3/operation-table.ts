@@ -40,7 +40,7 @@ const PRIVATE_ACL = {
  * one `bucket` or one `object`), the query parameter that selects the operation, and `copy` if the request has a copy
  * source. For example, `GET /photos?uploads` is 'GET bucket uploads'.
  */
-const OPERATIONS: Readonly<Record<string, Operation>> = {
+export const OPERATIONS: Readonly<Record<string, Operation>> = {
   'GET all': listBuckets,
   'GET bucket': listObjects,
   'GET bucket list-type': listObjectsV2,
