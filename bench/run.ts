@@ -96,6 +96,11 @@ const BENCHMARKS: Readonly<Record<string, Entry>> = {
     summary: 'a node joins a region with a million keys, compared with Redis',
     load: async () => (await import('./bootstrap.js')).bootstrap,
   },
+  operations: {
+    summary: 'every operation through each interface, on small and on large data (only if named)',
+    load: async () => (await import('./operations.js')).operations,
+    isLong: true,
+  },
   partitions: {
     summary: '64 partitions beside one, balance, a joining node, forwarding (only if named)',
     load: async () => (await import('./partitions.js')).partitions,
@@ -134,9 +139,10 @@ options
   --json        print the results as JSON (with npm run --silent)
   --keys=N      durability, partitions: number of keys; day: of accounts
   --row=NAME    partitions: only operations, memory, idle, balance, join or forwarding
+                operations: only the rows with this text in their names
                 sizing: only small, links, moves, copies or regions
                 live, day, commands, shapes, programs, waits, cliffs: only the row of this name
-  --scale=X     day, commands, shapes, programs, waits, regions, cliffs: multiplies counts and durations; 0.1 for a trial
+  --scale=X     operations, day, commands, shapes, programs, waits, regions, cliffs: multiplies counts and durations; 0.1 for a trial
   --partitions=N  cliffs: in place of 16
   -h, --help    print this help`;
 const LOOK_MS = 500;
