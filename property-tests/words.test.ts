@@ -62,7 +62,9 @@ it('joined sketches have the highest rank of each register', () => {
         for (const each of [registers, expected]) each.raise(entry);
       }
     above.join(a);
-    b.forEachAbove(above, (entry) => void (above.raise(entry) || expect.unreachable()));
+    const raised = new Set();
+    b.forEachAbove(above, (entry) => void raised.add(above.raise(entry)));
+    expect(raised.has(false)).toBe(false);
     a.estimate();
     a.join(b);
     const stateOf = (one) => [one.used, one.estimate(), listOf(REGISTERS, (_, i) => one.rank(i)).join()];

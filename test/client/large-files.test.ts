@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { RowSpool } from '../../src/cli/row-spool.js';
 import { csvLine } from '../../src/client/records/csv.js';
 import { readRecords } from '../../src/client/records/read-records.js';
@@ -19,18 +19,20 @@ const recordsIn = async (content, options) => (await batchesIn(content, options)
 it('a long cell is parsed a few times, and not for each chunk', async () => {
   const cell = '{"at":1},\n'.repeat(300_000);
   const short = Array.from({ length: 30_000 }, (_, i) => `short${i},x\n`).join('');
-  const { replaceAll } = String.prototype;
-  let parsed = 0;
-  const spy = vi.spyOn(String.prototype, 'replaceAll').mockImplementation(function (...rest) {
-    parsed += this.length;
-    return replaceAll.apply(this, rest);
+  // A parse searches once for each quote. A spy would keep millions of calls.
+  const indexOf = Reflect.get(String.prototype, 'indexOf');
+  let searches = 0;
+  Reflect.set(String.prototype, 'indexOf', function (text, from) {
+    searches++;
+    return indexOf.call(this, text, from);
   });
-  onTestFinished(() => spy.mockRestore());
+  onTestFinished(() => void Reflect.set(String.prototype, 'indexOf', indexOf));
   const records = await recordsIn(`id,trace\n${csvLine(['a', cell])}${short}${csvLine(['b', cell])}`);
   expect(records.length).toBe(30_002);
   expect([records[0].doc.trace === cell, records.at(-1).doc.trace === cell]).toEqual([true, true]);
   expect([records[1].line, records.at(-1).line]).toEqual([300_003, 330_003]);
-  expect(parsed).toBeLessThan(20 * cell.length);
+  const parses = searches / (2 * 600_000);
+  expect([parses >= 1, parses < 10]).toEqual([true, true]);
 });
 
 it('a table with too many columns is refused at its header', async () => {

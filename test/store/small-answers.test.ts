@@ -55,7 +55,7 @@ describe('a count', () => {
           ['x', 'y', 'z', 'tags[]'].filter(() => random.chance(30)).map((f) => [f, conditionOf(random)]),
         );
       const query = { ...conditions(), where: random.chance(30) ? conditions() : {} };
-      expect(indexed.count(query), JSON.stringify(query)).toBe(plain.find(query).length);
+      expect([query, indexed.count(query)]).toEqual([query, plain.find(query).length]);
     }
   });
 
@@ -128,7 +128,7 @@ describe('pending entries', () => {
         for (const entry of all) counts.set(entry.consumer, (counts.get(entry.consumer) ?? 0) + 1);
         expect(group.countPending()).toEqual(counts);
         const own = all.filter((entry) => entry.consumer === name).slice(2, 7);
-        if (own.length > 0) expect(group.listFirstPending(5, { from: own[0].id, consumer: name })).toEqual(own);
+        expect(group.listFirstPending(own.length, { from: own[0]?.id, consumer: name })).toEqual(own);
       }
     },
   );

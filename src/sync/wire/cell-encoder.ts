@@ -3,7 +3,7 @@
  * sent as a whole, or as a smaller delta that merges to the same result.
  *
  *   cell       = code, [definition], [state]
- *   code       = the cell's number minus the previous cell's number (zigzag), followed by the two bits BARE and DEFINED
+ *   code       = the cell's number minus the previous cell's number (zigzag), and two bits: BARE or PATCHED, and DEFINED
  *   definition = type, parent's number + 1 (0 for a top-level key), key
  *
  * To save bytes, a cell is identified by its number in the sender's store instead of its key. The first use of a number
@@ -37,8 +37,8 @@ import { patchesOf, writePatched } from './value-patches.js';
 /** The flags in the two lowest bits of a cell's code. */
 export const DEFINED = 1;
 export const BARE = 2;
-/** BARE without DEFINED means a register whose state has patches (value-patches.ts). */
-export const PATCHED: typeof BARE = BARE;
+/** Without DEFINED, the same bit means a register whose state has patches (value-patches.ts). */
+export const PATCHED = 2;
 
 /** The absence of the flag BARE. */
 const WITH_STATE = 0;
