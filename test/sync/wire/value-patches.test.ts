@@ -28,9 +28,9 @@ function run({ store }, ...words) {
   ({ ...STRINGS, ...BITMAPS })[words[0]].run({ store, strings: new Strings(store), reply: IGNORED }, request);
 }
 
-function aCluster(count = 2) {
+function aCluster(count = 2, optionsOfEu = {}) {
   const lab = new Lab();
-  const nodes = ['us', 'eu', 'ap'].slice(0, count).map((name) => lab.start(name));
+  const nodes = ['us', 'eu', 'ap'].slice(0, count).map((name) => lab.start(name, name === 'eu' ? optionsOfEu : {}));
   for (const [i, node] of nodes.entries()) for (const other of nodes.slice(0, i)) lab.link(node, other);
   lab.run(2000);
   const messages = (kind) => lab.sent.filter(([first]) => first === kind);
@@ -68,6 +68,14 @@ it.each([
     expect(stateOf(nodes[1])).toEqual(stateOf(nodes[0]));
     expect([messages(NACK).length, round > 0 || messages(FRAME).length > 0]).toEqual([0, true]);
   }
+});
+
+it('a node of protocol 8 gets whole values', () => {
+  const { nodes, bytesOf } = aCluster(2, { protocol: 8 });
+  bytesOf(() => nodes[0].store.register('k').set(LONG));
+  expect(bytesOf(() => nodes[0].store.expire('k', '2h'))).toBeGreaterThan(8000);
+  expect(bytesOf(() => run(nodes[0], 'append', 'k', 'x'))).toBeGreaterThan(8000);
+  expect(stateOf(nodes[1])).toEqual(stateOf(nodes[0]));
 });
 
 it('an object keeps its value when only its expiry travels', () => {
