@@ -34,7 +34,9 @@ const METHODS = new Map<number | string, string>(
 /** Returns each different operation as a text, with the sum of its amounts. The texts enter stored hashes. */
 export function amountsByOperation(operations: readonly WriteOperation[]): Map<string, number> {
   const amounts = new Map<string, number>();
-  for (const { code, key, name, element, amount = 0 } of operations.flatMap(forEachField)) {
+  // `flatMap` is slow, and few writes need it.
+  const single = operations.some(({ fields }) => fields !== undefined) ? operations.flatMap(forEachField) : operations;
+  for (const { code, key, name, element, amount = 0 } of single) {
     const method = METHODS.get(code) ?? code;
     const adding = method === 'decrement' ? 'increment' : method;
     const n = method === 'decrement' ? -amount : amount;

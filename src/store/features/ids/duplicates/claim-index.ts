@@ -11,6 +11,9 @@ import { claimsOf, ID_LENGTH, isSignature, partsOf, type Signature } from './sig
 
 export class ClaimIndex {
   readonly #table = new IdTable();
+  /** Usually both are empty, which saves most look-ups of a new write. */
+  readonly #pagesWithHashes = new Set<number>();
+  readonly #pagesWithOperations = new Set<number>();
   readonly #textOf: (page: number) => string;
   /** The signatures of one page by their ids, because duplicates usually come in runs. */
   #lastRead: { readonly page: number; readonly signatures: Map<string, Signature[]> } | undefined;
@@ -31,9 +34,15 @@ export class ClaimIndex {
     const before = table.size;
     if (this.#lastRead?.page === page) this.#lastRead = undefined;
     for (const part of partsOf(text)) {
-      if (!isSignature(part)) table.addTo(page, part);
-      else if (!table.has(entryOfId(part.id))) table.addTo(page, entryOfId(part.id));
-      else table.addTo(page, claimsOf(part).map(entryOfOperation).join(''));
+      if (!isSignature(part)) {
+        table.addTo(page, part);
+        this.#pagesWithHashes.add(page);
+        continue;
+      }
+      const ofId = entryOfId(part.id);
+      const isFirst = !table.has(ofId);
+      table.addTo(page, isFirst ? ofId : claimsOf(part).map(entryOfOperation).join(''));
+      if (!isFirst) this.#pagesWithOperations.add(page);
     }
     return table.size - before;
   }
@@ -41,12 +50,23 @@ export class ClaimIndex {
   removePage(page: number): void {
     if (this.#lastRead?.page === page) this.#lastRead = undefined;
     this.#table.removePage(page);
+    this.#pagesWithHashes.delete(page);
+    this.#pagesWithOperations.delete(page);
+  }
+
+  get hasPlainHashes(): boolean {
+    return this.#pagesWithHashes.size > 0;
+  }
+
+  /** False if no operation of this id is claimed. */
+  mayHaveClaimsOf(id: string): boolean {
+    return this.#pagesWithOperations.size > 0 || (this.#table.size > 0 && this.hasId(id));
   }
 
   has(claim: string): boolean {
     if (this.#table.size === 0) return false;
     if (claim.length === HASH_LENGTH) return this.#table.has(claim);
-    if (this.#table.has(entryOfOperation(claim))) return true;
+    if (this.#pagesWithOperations.size > 0 && this.#table.has(entryOfOperation(claim))) return true;
     return this.#table.has(entryOfId(claim)) && this.pagesWith(claim).length > 0;
   }
 

@@ -41,6 +41,7 @@ export class FormerNames {
 
   /** The known hash that makes the write a duplicate, if any. Errors: those of `checkRequest`. */
   find(name: IdName, content: WriteContent): string | undefined {
+    if (!this.#records.mayKnowPlainHashes) return undefined;
     const [known, identity] = [this.#records, identityOf(name, content)];
     if (!known.knows(identity)) return undefined;
     if (isClaimedOutside(known, identity, name.scope === undefined ? Group.requests : Group.scopes)) {

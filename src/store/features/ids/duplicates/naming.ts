@@ -53,7 +53,9 @@ export class Naming {
     const signature = signatureOf(name, content);
     const unclaimed: string[] = [];
     let shared: string | undefined;
-    for (const entry of signature.entries) {
+    const isNewId = !records.mayKnowClaimsOf(signature.id);
+    if (isNewId) unclaimed.push(...signature.entries);
+    for (const entry of isNewId ? [] : signature.entries) {
       const claim = claimOf(signature, entry);
       const earlier = records.signaturesWith(claim);
       if (earlier.length === 0) unclaimed.push(entry);
@@ -63,7 +65,7 @@ export class Naming {
     }
     if (shared !== undefined) throw reused();
     // Only the first of several scopes claims an operation, or each further one would be contested.
-    const text = textOf({ ...signature, entries: unclaimed });
+    const text = textOf({ id: signature.id, isScoped: signature.isScoped, entries: unclaimed });
     return (
       this.#former.find(name, content) ??
       (() => {
