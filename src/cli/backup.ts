@@ -7,11 +7,13 @@ import { MerganserError } from '../base/error.js';
 import { formatBytes } from '../base/units.js';
 import { readBackup } from '../node/storage/backup-reader.js';
 import type { BackupSummary } from '../node/storage/backup-summary.js';
+import { concludeCopy, copyQuery } from './copy-flags.js';
 import { download } from './download.js';
 import { isStream, STDIO } from './files.js';
 import { bar, ProgressLine } from './progress-line.js';
 import { DEFAULT_ADDRESS, readStatus } from './request.js';
 import { contentOf, nameOf, upload } from './upload.js';
+import { checkRestoreRequest, type RestoreRequest } from '../node/storage/copy-options.js';
 
 interface CommonFlags {
   /** The address of the node. */
@@ -24,12 +26,7 @@ export interface BackupFlags extends CommonFlags {
   readonly force?: boolean;
 }
 
-export interface RestoreFlags extends CommonFlags {
-  /** Accept a backup that is not signed with this cluster's secret. */
-  readonly unsigned?: boolean;
-  readonly undelete?: boolean;
-  readonly prefix?: string;
-}
+export type RestoreFlags = CommonFlags & RestoreRequest;
 
 /** Writes a backup of the cluster to a file. Errors: BAD_BACKUP if the transfer broke off; those of `download`. */
 export async function backup(
@@ -60,24 +57,28 @@ export async function backup(
  * Merges a backup into the cluster.
  * Errors: BAD_BACKUP, and then nothing was restored; DISK_FAILED; those of `contentOf` and `readStatus`.
  */
-export async function restore(
-  file: string,
-  { at = DEFAULT_ADDRESS, json = false, unsigned = false, undelete = false, prefix }: RestoreFlags,
-): Promise<void> {
+export async function restore(file: string, flags: RestoreFlags): Promise<void> {
+  const { at = DEFAULT_ADDRESS, json = false, dryRun = false, to } = flags;
+  const { unsigned = false, undelete = false, prefix } = checkRestoreRequest(flags);
   const progress = new ProgressLine(process.stderr);
   try {
     // Validate a regular file before uploading any of it. A stream, such as a pipe, cannot be read twice.
     if (!(await isStream(file))) await readBackup(contentOf(file, (done) => progress.show(`checking ${done}`)));
     // Fails early if no node serves at the address.
     await readStatus(at);
-    const query = [unsigned && 'unsigned', undelete && 'undelete', prefix && `prefix=${encodeURIComponent(prefix)}`];
+    const query = [unsigned && 'unsigned', undelete && 'undelete', ...copyQuery(flags)];
     const path = `/v1/backup?${query.filter(Boolean).join('&')}`.replace(/\?$/, '');
     const summary = await upload<BackupSummary>(file, { node: at, path }, progress);
     progress.clear();
+    const { undeleted = 0, replaced = 0 } = summary;
+    const written = dryRun
+      ? `nothing changed; a restore would create ${undeleted - replaced} keys`
+      : `wrote ${undeleted} keys${to === undefined ? '' : ` under ${to}`}`;
+    const isMerged = !dryRun && to === undefined;
     const lines = [
-      `merged ${nameOf(file)}: ${summaryOf(summary)}`,
-      ...describeDeletions(summary, undelete, prefix),
-      ...describeSkipped(summary),
+      `${isMerged ? 'merged' : 'read'} ${nameOf(file)}: ${summaryOf(summary)}`,
+      ...(isMerged && flags.replace !== true ? describeDeletions(summary, undelete, prefix) : [written]),
+      ...concludeCopy(summary, flags),
     ];
     report(process.stdout, json, { file, ...summary }, lines.join('\n'));
     warnOfObjects(summary);
@@ -132,12 +133,4 @@ async function* endOnDisconnect(body: AsyncIterable<Uint8Array>): AsyncGenerator
   } catch (error) {
     if (error instanceof MerganserError) throw error; // The file could not be written.
   }
-}
-
-function describeSkipped({ differing = 0, differingKeys = [], refusedKeys = [] }: BackupSummary): string[] {
-  const refused = refusedKeys.length === 0 ? [] : [`could not write: ${refusedKeys.map(printable).join(', ')}`];
-  if (differing === 0) return refused;
-  const keys = differingKeys.map(printable).join(', ') + (differing > differingKeys.length ? ', … (see the log)' : '');
-  const remedy = 'to get the content of the backup, delete such a key and repeat the command';
-  return [...refused, `skipped ${differing} keys that exist with other content: ${keys}`, remedy];
 }

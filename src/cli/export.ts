@@ -3,6 +3,9 @@ import { pipeline } from 'node:stream/promises';
 import { MerganserError } from '../base/error.js';
 import { formatBytes } from '../base/units.js';
 import type { ImportSummary } from '../store/api/export/key-import.js';
+import type { CopyOptions } from '../node/storage/copy-options.js';
+import type { CopySummary } from '../node/storage/key-copy.js';
+import { concludeCopy, copyQuery } from './copy-flags.js';
 import { download } from './download.js';
 import { inUtf8, isStream, STDIO } from './files.js';
 import { ProgressLine } from './progress-line.js';
@@ -17,12 +20,9 @@ export interface ExportFlags {
   readonly force?: boolean;
 }
 
-export interface ImportFlags {
+export interface ImportFlags extends CopyOptions {
   /** The address of the node. */
   readonly at?: string;
-  /** Whether to replace existing keys instead of skipping them. */
-  readonly replace?: boolean;
-  readonly dryRun?: boolean;
   readonly json?: boolean;
   readonly encoding?: string | undefined;
 }
@@ -66,8 +66,8 @@ function exportPath(prefix: string): string {
   return `/v1/export?prefix=${encodeURIComponent(prefix)}`;
 }
 
-export function importPath({ replace = false, dryRun = false }: ImportFlags): string {
-  return `/v1/import?${[...(replace ? ['replace'] : []), ...(dryRun ? ['dry-run'] : [])].join('&')}`;
+export function importPath(options: CopyOptions): string {
+  return `/v1/import?${copyQuery(options).join('&')}`;
 }
 
 /** Copies the content to standard output. Errors: DISK_FAILED. */
@@ -82,21 +82,19 @@ async function print(content: AsyncIterable<Uint8Array>): Promise<void> {
 }
 
 /** Sends the lines of a file to a node. Errors: BAD_ARGUMENT, which names the line; DISK_FAILED; those of `upload`. */
-export async function importKeys(
-  file: string,
-  { at = DEFAULT_ADDRESS, replace = false, dryRun = false, json = false, encoding }: ImportFlags,
-): Promise<void> {
+export async function importKeys(file: string, flags: ImportFlags): Promise<void> {
+  const { at = DEFAULT_ADDRESS, dryRun = false, json = false, encoding } = flags;
   const progress = new ProgressLine(process.stderr);
   try {
     const convert = (content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> =>
       inUtf8(content, { encoding, hasOption: true });
-    const summary = await upload<ImportSummary>(
-      file,
-      { node: at, path: importPath({ replace, dryRun }), convert },
-      progress,
-    );
+    const summary = await upload<CopySummary>(file, { node: at, path: importPath(flags), convert }, progress);
     progress.clear();
-    process.stdout.write(json ? `${JSON.stringify(summary, null, 2)}\n` : `${summaryOf(summary, dryRun)}\n`);
+    const { existing, differing = 0, imported, replaced = 0 } = summary;
+    const unchanged = existing > differing ? `, ${existing - differing} unchanged` : '';
+    const counts = summaryOf({ ...summary, imported: imported - replaced, existing: 0 }, dryRun);
+    const lines = [counts + unchanged, ...concludeCopy(summary, flags)];
+    process.stdout.write(`${json ? JSON.stringify(summary, null, 2) : lines.join('\n')}\n`);
   } catch (error) {
     if (!(error instanceof MerganserError) || !/^line 1: .*line must be/s.test(error.message)) throw error;
     throw new MerganserError(

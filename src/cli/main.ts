@@ -30,6 +30,8 @@ import type { StatusFlags } from './status.js';
 import type { TokenFlags } from './token.js';
 import type { UpgradeFlags } from './upgrade.js';
 import type { UploadsFlags } from './uploads.js';
+import { addCopyOptions } from './copy-flags.js';
+import type { CompactFlags } from './compact.js';
 import type { VerifyFlags } from './verify.js';
 import type { RightsFlags } from './rights.js';
 import { addTransferCommands } from './transfer-commands.js';
@@ -334,16 +336,23 @@ program
   .option('--json', 'print JSON')
   .action(async (file: string, flags: BackupFlags) => (await import('./backup.js')).backup(file, flags));
 
-program
-  .command('restore')
+addCopyOptions(program.command('restore'))
   .description('merge a backup into the data of a cluster; --undelete brings back deleted keys')
   .argument('<file>', 'a file that merganser backup has written, or - for standard input')
   .option(...atOption('any node of the cluster'))
   .option('--undelete', 'also write the keys anew that were deleted after the backup')
-  .option('--prefix <text>', 'undelete only keys that begin with this text')
+  .option('--replace', 'replace the keys that exist')
+  .option('--dry-run', 'list what would be added, replaced and skipped, and change nothing')
   .option('--unsigned', 'accept a file without a signature of this cluster; its author can change all data and tokens')
   .option('--json', 'print JSON')
   .action(async (file: string, flags: RestoreFlags) => (await import('./backup.js')).restore(file, flags));
+
+program
+  .command('compact')
+  .description('remove deleted data from the data folders of all members now')
+  .option(...atOption('any node of the cluster'))
+  .option('--json', 'print JSON')
+  .action(async (flags: CompactFlags) => (await import('./compact.js')).compact(flags));
 
 for (const command of addTransferCommands(program)) command.option(...atOption('any node of the cluster'));
 

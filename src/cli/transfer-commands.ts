@@ -1,6 +1,7 @@
 /** Declares `merganser export` and `merganser import`, and selects the code for their kind of source or target. */
 import type { Command } from 'commander';
 import { MerganserError } from '../base/error.js';
+import { addCopyOptions } from './copy-flags.js';
 import { collect } from './data/commands.js';
 import type { ExportFlags, ImportFlags } from './export.js';
 import type { RecordFlags } from './records.js';
@@ -11,7 +12,7 @@ import { isRdbFile, STDIO } from './files.js';
 type Flags = ExportFlags & ImportFlags & RecordFlags & RedisFlags;
 
 const KINDS = {
-  keys: { name: 'a file of keys', options: ['dryRun', 'prefix', 'force', 'json', 'encoding'] },
+  keys: { name: 'a file of keys', options: ['dryRun', 'prefix', 'to', 'add', 'bounded', 'force', 'json', 'encoding'] },
   records: {
     name: 'a file with --collection',
     options: [
@@ -60,8 +61,7 @@ export function addTransferCommands(program: Command): Command[] {
       .option(...ONCE)
       .option(...FUNCTIONS)
       .action(runExport),
-    program
-      .command('import')
+    addCopyOptions(program.command('import'))
       .description('load records from CSV, JSON or .xlsx, or keys from an export, from Redis or from another cluster')
       .argument('<source>', 'a file, - for standard input, redis://HOST:PORT, or http://HOST:PORT of another cluster')
       .option(

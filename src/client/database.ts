@@ -27,6 +27,8 @@ import { KeyWrites } from './key-writes.js';
 import { newHandle } from './handles.js';
 import { type KeysOptions, listKeys } from './keys.js';
 import type { Login } from './login.js';
+import { deletePrefix, type DeletePrefixOptions } from './prefix-deletion.js';
+import type { PrefixDeletion } from '../protocol/prefix-deletion.js';
 import { Session } from './session.js';
 import { readSettled } from './settled.js';
 import { toKeyOptions } from './settings.js';
@@ -338,6 +340,15 @@ export class Database extends KeyWrites {
    */
   keys(prefix?: string, options?: KeysOptions): Promise<string[]> {
     return listKeys(this.calls, prefix, options);
+  }
+
+  /**
+   * Deletes every key that begins with `prefix`, which must end in one of `/ : | }`. The node first catches up with the
+   * other regions. If it cannot reach one, it deletes what it has, and the call rejects with MEMBER_DOWN. It is safe to
+   * repeat. The default timeout is an hour.
+   */
+  deletePrefix(prefix: string, options?: DeletePrefixOptions): Promise<PrefixDeletion> {
+    return deletePrefix(this.calls, prefix, options);
   }
 
   /**

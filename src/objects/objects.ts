@@ -518,6 +518,11 @@ export class Objects implements ObjectStore {
     throw new MerganserError('NOT_FOUND', `no upload of the present version of ${key} in ${bucket} has failed here`);
   }
 
+  /** Deletes the bytes of deleted objects now, also if a download still needs them. Cost: reads all records. */
+  deleteGarbage(): Promise<void> {
+    return this.#garbage.deleteAbandoned((note) => this.#records.eachBlobThenAwaitWatcher(note));
+  }
+
   /**
    * Copies the blobs that this node lacks because a node or a file was lost, and deletes the bytes to which no record
    * has referred for an hour. Takes over the uploads of lost nodes, and aborts abandoned uploads in parts. Call it

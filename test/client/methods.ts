@@ -424,6 +424,7 @@ export const DATABASE: Readonly<Record<string, Method>> = {
   ],
   fresh: [CALL],
   settled: [CALL],
+  deletePrefix: [{ good: 'other/', takes: () => undefined }, options({})],
   lease: [unsure(KEY), { good: 0, takes: () => undefined }, WRITE],
   reauthenticate: [{ good: undefined, takes: () => undefined }],
   snapshot: [CALL],

@@ -57,6 +57,7 @@ describe('the table of methods', () => {
       Op.store.waitFor,
       Op.store.fresh,
       Op.store.settled,
+      Op.store.deletePrefix,
       Op.store.unreceived,
       Op.store.streamAfter,
       Op.store.changes,

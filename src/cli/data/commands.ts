@@ -5,6 +5,7 @@
 import { type Command, Option } from 'commander';
 import { TYPE_NAMES } from '../../crdt/schema.js';
 import type { DataFlags } from './data.js';
+import type { DeletionFlags } from './deletion.js';
 
 const TYPE = ['--type <type>', 'the type of the key, if it does not exist yet'] as const;
 const SETTLED = ['--settled', 'wait for the writes of all regions, and until their duplicates are undone'] as const;
@@ -138,11 +139,20 @@ function writingCommands(program: Command): Command[] {
     withWriteOptions(
       program
         .command('delete')
-        .description('delete a key, or an element, field or member of it')
-        .argument('<key>')
-        .argument('[element]'),
-    ).action(async (key: string, element: string | undefined, flags: DataFlags) =>
-      (await import('./data.js')).remove(key, element, flags),
+        .description('delete a key, an element, field or member of it, or all keys with a prefix')
+        .argument('[key]')
+        .argument('[element]')
+        .addOption(
+          new Option('--prefix <text>', 'delete all keys that begin with this text, like t/acme/').conflicts([
+            'with',
+            'ttl',
+            'durable',
+          ]),
+        )
+        .option('--dry-run', 'with --prefix: only count the keys')
+        .option('--yes', 'with --prefix: do not ask'),
+    ).action(async (key: string | undefined, element: string | undefined, flags: DataFlags & DeletionFlags) =>
+      (await import('./deletion.js')).remove(key, element, flags),
     ),
   ];
 }

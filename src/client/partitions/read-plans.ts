@@ -12,6 +12,7 @@ import { blankOperation, type Operation } from '../../protocol/operands.js';
 import { joinTokens, splitToken } from '../../protocol/partitions/compound-token.js';
 import { entriesMerger, mergeCounts, mergeExplanations, mergeKeys } from '../../protocol/partitions/merge.js';
 import { partitionsOfCollection, partitionsOfPrefix } from '../../protocol/partitions/scope.js';
+import { mergePrefixDeletions, type PrefixDeletionRequest } from '../../protocol/prefix-deletion.js';
 import { restoreQuery } from '../../protocol/query-reader.js';
 import type { SettledOperand } from '../../protocol/settled.js';
 import { COLLECTION_READS, STORE_READS } from '../../protocol/snapshot-read.js';
@@ -75,6 +76,10 @@ const PLANS: Readonly<Record<number, (operation: Operation, count: number, isLiv
     const { key } = (value as EncodedValue).decode() as SettledOperand;
     return { partitions: key === undefined ? all(count) : [partitionOfKey(key, count)] };
   },
+  [Op.store.deletePrefix]: ({ value }, count) => ({
+    partitions: partitionsOfPrefix(String(((value as EncodedValue).decode() as PrefixDeletionRequest).prefix), count),
+    merge: mergePrefixDeletions,
+  }),
   [Op.store.snapshot]: (_, count) => ({
     partitions: all(count),
     merge: (taken: { id: string; time: number }[]) => ({

@@ -19,7 +19,8 @@
  * actors give each other rights. Suppose a delete removed only the rows that it had seen, such as a giver's row but not
  * the recipient's. The gift would stay spent, while the giver's initial rights were handed out again. So a delete must
  * also remove unseen rows. Only the generation identifies these rows, and they can arrive at any later time, for
- * example from a node that restarts from an old disk.
+ * example from a node that restarts from an old disk. A store can keep the generation under a hash of the key instead
+ * (store/writes/escrow/deleted-counters.ts).
  *
  * A state is a linked list in `slots` that begins at `head`. Each actor has a slot with the generation and its last
  * `dot` (the number of its write). One JavaScript object is attached to the list (`addObject`, `stateOf`). It has the
@@ -146,7 +147,17 @@ export function clear(slots: Slots, head: number, actor: number, dot: number): n
   const generation = generationOf(slots, head);
   if (generation >= Number.MAX_SAFE_INTEGER)
     throw new MerganserError('COUNTER_OVERFLOW', 'there is no further generation');
-  return removeObject(slots, recordInGeneration(slots, head, actor, dot, generation + 1));
+  return beginGeneration(slots, head, actor, dot, generation + 1);
+}
+
+/** Makes the state the tombstone that begins a generation. */
+export function beginGeneration(slots: Slots, head: number, actor: number, dot: number, generation: number): number {
+  return removeObject(slots, recordInGeneration(slots, head, actor, dot, generation));
+}
+
+/** Has the effect of merging the tombstone of a later generation, without its dots. */
+export function skipToGeneration(slots: Slots, head: number, generation: number): number {
+  return setGeneration(slots, removeObject(slots, head), generation);
 }
 
 /** Records `dot` as the actor's last change, and stores `generation` in all slots. Returns the new head. */

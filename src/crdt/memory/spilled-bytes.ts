@@ -14,9 +14,10 @@
  * one.
  *
  * Invariant: the strings of a page are in memory until the page is on disk.
- * Cost: 8 bytes per string on disk, none in memory; one page in memory.
+ * Cost: 8 bytes per string on disk, and in memory from its release until its page is freed or scrubbed; one page in memory.
  */
 import { MerganserError } from '../../base/error.js';
+import type { Steps } from '../../base/steps.js';
 import { type Relocate, NO_OWNER } from './relocation.js';
 
 /** The file. Its content is not needed after the process has ended. */
@@ -61,6 +62,10 @@ interface Page {
   liveBytes: number;
   /** Whether `compact` found strings in use that it cannot move: they have no owner, or cannot be read. */
   isImmovable: boolean;
+  /** The references to the released strings that the page still has. */
+  released: number[];
+  /** How far the file may have the content of an earlier use of the page. */
+  staleBytes: number;
 }
 
 interface DividedString {
@@ -175,10 +180,31 @@ export class SpilledBytes {
     const page = this.#pageAt(positionOf(reference));
     const size = recordSize(lengthOf(reference));
     page.liveBytes -= size;
+    page.released.push(reference);
     // This may be the string that `compact` could not move, so let `compact` try the page again.
     page.isImmovable = false;
     this.#liveBytes -= size;
     if (page.liveBytes === 0 && page !== this.#compactingPage) this.#freePage(page);
+  }
+
+  /** Overwrites all released strings with zeros, a page in each step. Returns whether the writes succeeded. Errors: DISK_FAILED. */
+  *scrub(): Steps<boolean> {
+    for (const page of this.#pages) {
+      if (page.released.length + page.staleBytes === 0) continue;
+      const { memory, memoryStart, number } = page;
+      const onDisk = memory === undefined ? page.filledBytes : memoryStart;
+      const bytes = new Uint8Array(Math.max(onDisk, page.staleBytes));
+      this.#file.read(bytes.subarray(0, onDisk), number * PAGE_BYTES);
+      for (const reference of page.released) {
+        const at = (positionOf(reference) % PAGE_BYTES) + HEADER_BYTES;
+        if (at <= onDisk) bytes.fill(0, at, at + lengthOf(reference));
+        else memory?.fill(0, at - memoryStart, at - memoryStart + lengthOf(reference));
+      }
+      if (bytes.length > 0 && !this.#file.write(bytes, number * PAGE_BYTES)) return false;
+      [page.released, page.staleBytes] = [[], 0];
+      yield;
+    }
+    return true;
   }
 
   /** Retries the failed page writes. Returns whether more strings can be added. */
@@ -283,6 +309,8 @@ export class SpilledBytes {
       filledBytes: 0,
       liveBytes: 0,
       isImmovable: false,
+      released: [],
+      staleBytes: 0,
     };
     this.#pages.push(page);
     return page;
@@ -300,6 +328,8 @@ export class SpilledBytes {
 
   /** Makes a page without strings in use available for new ones. */
   #freePage(page: Page): void {
+    page.staleBytes = Math.max(page.staleBytes, page.filledBytes);
+    page.released = [];
     page.filledBytes = 0;
     page.memoryStart = 0;
     if (page === this.#current) return;

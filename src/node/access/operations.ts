@@ -24,6 +24,8 @@ import { transactionOf } from '../../protocol/transaction.js';
 import { permissionKey } from './permission-key.js';
 import type { Permissions } from './permissions.js';
 import { readChangesOperand } from '../../protocol/changes.js';
+import { MerganserError } from '../../base/error.js';
+import { readPrefixDeletion } from '../../protocol/prefix-deletion.js';
 import { readSettledOperand } from '../../protocol/settled.js';
 import { readTotalsOperand } from '../../protocol/totals.js';
 
@@ -64,6 +66,8 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
       return permissions.checkAll('read', readChangesOperand(operation).prefix);
     case Op.store.totals:
       return permissions.checkAll('read', readTotalsOperand(operation).prefix);
+    case Op.store.deletePrefix:
+      return permissions.checkAll('delete', readPrefixDeletion(operation).prefix);
     case Op.store.settled:
       return checkSettled(permissions, operation);
     case Op.store.version:
@@ -79,19 +83,8 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
     case Op.store.policy:
       permissions.checkAll('read', documentPrefix(readCollectionOperand(operation).name));
       return;
-    case Op.store.declareCollection: {
-      // Sets the collection's policy: its indexes, TTL and backing store. `replaces` overwrites an existing policy.
-      const { name, ttl, backing, unique, replaces = false } = readCollectionOperand(operation);
-      permissions.checkAll('write', documentPrefix(name));
-      // A unique index needs `read`, because a uniqueness violation reveals the values of other documents.
-      const declaresUnique = Array.isArray(unique) ? unique.length > 0 : unique !== undefined;
-      if (declaresUnique) permissions.checkAll('read', documentPrefix(name));
-      // A TTL needs `delete`, because it deletes documents, including those of other clients. Replacing a policy needs
-      // `delete` too, because that can remove a TTL or a backing store.
-      if (ttl !== undefined || replaces) permissions.checkAll('delete', documentPrefix(name));
-      if (backing !== undefined) checkBacking(permissions, name, backing);
-      return;
-    }
+    case Op.store.declareCollection:
+      return checkDeclaration(permissions, operation);
     case Op.store.backing:
       return checkBackingRequest(permissions, readBackingRequest(operation));
     case Op.store.joinLeased:
@@ -118,9 +111,32 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
       else if (code === Op.presence.leave) permissions.checkMember(key, value);
       else permissions.check(effectOf(code), key);
       if (code === Op.counter.take) permissions.check('read', key);
-      // An expiry needs the permission to delete, because a key can be set to expire at once.
-      if (expiry !== undefined) permissions.check('delete', key);
+      if (expiry !== undefined) checkExpiry(() => permissions.check('delete', key));
   }
+}
+
+/** An expiry needs the permission to delete, because it also ends the data that other writers have put into the key. */
+function checkExpiry(checkDeletion: () => void): void {
+  try {
+    checkDeletion();
+  } catch (error) {
+    const remedy = "omit it, and have the operator set --ttl PREFIX=TIME at the nodes, or the collection's ttl";
+    throw new MerganserError('NOT_ALLOWED', `${(error as Error).message}, which a ttl needs; ${remedy}`);
+  }
+}
+
+/** Checks a collection's policy: its indexes, TTL and backing store. `replaces` overwrites an existing policy. */
+function checkDeclaration(permissions: Permissions, operation: Operation): void {
+  const { name, ttl, backing, unique, replaces = false } = readCollectionOperand(operation);
+  const prefix = documentPrefix(name);
+  permissions.checkAll('write', prefix);
+  // A unique index needs `read`, because a uniqueness violation reveals the values of other documents.
+  const declaresUnique = Array.isArray(unique) ? unique.length > 0 : unique !== undefined;
+  if (declaresUnique) permissions.checkAll('read', prefix);
+  // Replacing a policy can remove a TTL or a backing store.
+  if (replaces) permissions.checkAll('delete', prefix);
+  if (ttl !== undefined) checkExpiry(() => permissions.checkAll('delete', prefix));
+  if (backing !== undefined) checkBacking(permissions, name, backing);
 }
 
 /**

@@ -23,6 +23,7 @@ import type { Driver } from '../cluster/driver.js';
 import type { Gateway } from '../frontends/sdk/gateway.js';
 import type { HttpSource } from '../frontends/admin/routes.js';
 import type { NodeWaits } from '../service/replication-waits.js';
+import type { Erasure } from '../service/erasure.js';
 import type { DataHost } from '../frontends/rest/requests.js';
 import type { Metrics } from '../frontends/admin/metrics.js';
 import type { Listener, ListenerHandlers } from './listener.js';
@@ -58,6 +59,7 @@ interface PeerAtLink {
 export interface EndpointsHost extends SharedParts {
   readonly store: Engine;
   readonly objects: Objects;
+  readonly erasure: Erasure;
   /** Runs replication, and receives the events of all links. */
   readonly driver: Driver;
   readonly log: NodeLog;
@@ -69,10 +71,10 @@ export interface EndpointsHost extends SharedParts {
 /** The operations of the node that clients and HTTP requests use. Passed to `open`, as only a listener needs them. */
 export interface EndpointsSource
   extends
-    Omit<HttpSource, 'metrics' | 'slowCommands' | 'openApi' | 'activity' | 'objectStore' | 'unavailable'>,
+    Omit<HttpSource, 'metrics' | 'slowCommands' | 'openApi' | 'activity' | 'objectStore' | 'unavailable' | 'compact'>,
     Pick<ServiceOptions, 'documents'>,
     Pick<DataHost, 'waitForCopies' | 'fresh'> {
-  readonly waits: NodeWaits;
+  readonly waits: Omit<NodeWaits, 'erasure'>;
   readonly durability: DurabilityQueue;
 }
 
@@ -175,7 +177,11 @@ export class Endpoints implements Transport {
       backup,
       restore,
       exportKeys,
-      importKeys,
+      importKeys: async (lines, given) => {
+        // Another node may have added the same keys in an attempt that was interrupted.
+        if (given.add === true) await this.#host.erasure.settled();
+        return importKeys(lines, given);
+      },
       digest,
       data: (request, response, refusal, routed) => data.answer(request, response, refusal, routed),
       ...this.#webSocketHandlers(gateway, rooms),
@@ -204,6 +210,7 @@ export class Endpoints implements Transport {
         hasDisk: options.data !== undefined,
       }),
       objectStore: objects,
+      compact: () => this.#host.erasure.compact(),
       metrics: metricsLoader(service, source),
       openApi: async (release) => (await import('../frontends/rest/openapi.js')).openApi(release),
       login: service.login,
@@ -233,7 +240,7 @@ export class Endpoints implements Transport {
       internalErrors,
       durability,
       documents,
-      waits,
+      waits: { ...waits, erasure: this.#host.erasure },
       isReady: () => readyForMs() >= 0,
       connectionMemory,
       access,

@@ -42,6 +42,8 @@ import { createObjects } from './create-objects.js';
 import { Departure } from '../cluster/departure.js';
 import { Digests } from '../cluster/digests.js';
 import { Driver } from '../cluster/driver.js';
+import { createCompaction, erasureOf } from './erasure.js';
+import type { Compaction } from '../storage/compaction.js';
 import { Endpoints } from './endpoints.js';
 import { nextIncarnation } from '../runtime/incarnation.js';
 import type { InternalErrors } from '../runtime/internal-errors.js';
@@ -124,6 +126,7 @@ export class NodeParts {
   /** Computes the digest of all data, on request. */
   readonly digests: Digests;
   readonly backups: Backups;
+  readonly compaction: Compaction;
   readonly pastShares: PastShares;
   readonly gracePeriods: GracePeriods;
   /** Lists and evicts members, for operators. */
@@ -186,6 +189,7 @@ export class NodeParts {
     this.dataFolder = folder && this.#makeStoredData(folder, resources);
     this.pastShares = new PastShares(engine.replica, this.dataFolder, resources.startedAt, options.graceMs);
     this.backups = this.#makeBackups(credentials);
+    this.compaction = createCompaction(this, resources.timing?.compaction);
 
     // Replication, and the connections to peers and clients.
     this.replicator = this.#makeReplicator(resources);
@@ -197,6 +201,7 @@ export class NodeParts {
       ...role.shared,
       store: engine,
       objects: role.objects,
+      erasure: erasureOf(this),
       driver: this.driver,
       log,
       options,
@@ -354,6 +359,8 @@ export class NodeParts {
       connectionMemory: this.connectionMemory,
       slices: () => (this.host === undefined ? this.objects.backups : undefined),
       collections: () => (this.role.hasObjectWork ? this.objects.collections : undefined),
+      purge: () => this.compaction.purge(),
+      settled: () => erasureOf(this).settled(),
       onRestored: () => this.endUnknownNodes(),
     });
   }
@@ -463,6 +470,7 @@ export class NodeParts {
     else this.readiness.update();
     if (this.readiness.isReady) {
       this.pastShares.step(now);
+      this.compaction.step(now);
       this.dataFolder?.checkRefill(() => this.#suppliers());
     }
     this.primaries.step();

@@ -20,6 +20,7 @@ import type { SharedParts } from './shared-parts.js';
 import type { DialledPeer, NodeStatus } from '../cluster/status.js';
 import type { StatusSource } from './status-source.js';
 import type { KeyedWaitOptions, Verification, WaitOptions, Waits } from '../cluster/waits.js';
+import type { CompactionResult } from '../storage/compaction.js';
 import type { Engine } from '../../store/engine.js';
 
 /** What operators see of the partitions, and do with them. */
@@ -45,6 +46,7 @@ export interface WholeRegionPort extends Required<Pick<BackupSource, 'restore' |
   exportKeys(prefix: string): AsyncGenerator<Uint8Array, void, undefined>;
   exportSupplement(): AsyncGenerator<Uint8Array, void, undefined>;
   digest(): Promise<ExactDigest>;
+  compact(): Promise<CompactionResult>;
   verify(repair: boolean, options: WaitOptions): Promise<Verification[]>;
   backing<T>(collection: string): CollectionBacking<T>;
 }

@@ -92,6 +92,8 @@ export async function sendToNode(url: URL, nodeRequest: NodeRequest, tls: TlsSou
       const content = typeof body === 'function' ? body(socket) : body;
       const authorization = authorise(channelId(socket), isInPieces(content) ? undefined : content);
       if (authorization !== undefined) request.setHeader('authorization', authorization);
+      // A server that closes the connection after an early refusal resets it, and the refusal is lost.
+      if (typeof content === 'object') request.setHeader('connection', 'keep-alive');
       if (typeof content !== 'object') request.end(content);
       else if (isInPieces(content)) endWithPieces(request, content);
       // The callback ignores errors of the body: they destroy the request, which reports them.

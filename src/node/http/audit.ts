@@ -27,6 +27,8 @@ const ACTIONS: Readonly<Record<string, string>> = {
   'POST /v1/import': 'import',
   'POST /v1/parts/backup': 'backup partition',
   'POST /v1/parts/restore': 'restore partition',
+  'POST /v1/parts/copy': 'restore partition',
+  'POST /v1/parts/compact': 'compact partition',
   'POST /v1/parts/export': 'export partition',
   'POST /v1/parts/supplement': 'export partition',
   'POST /v1/parts/import': 'import partition',

@@ -18,6 +18,7 @@ export interface TestTiming {
   /** Periods and thresholds for which users have no option. */
   readonly replication?: Partial<ReplicatorOptions>;
   readonly storage?: { readonly checkpointBytes?: number };
+  readonly compaction?: { readonly firstMs: number; readonly everyMs: number; readonly staggerMs: number };
   readonly tuneSpools?: (spools: SpoolPort) => void;
 }
 

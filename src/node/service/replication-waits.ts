@@ -1,11 +1,12 @@
 /**
- * The requests of one client that wait in the background, while its other requests continue. There are four kinds:
+ * The requests of one client that wait in the background, while its other requests continue. There are five kinds:
  *
  * - `waitFor` waits until this node has all writes that a session token covers. The token is an encoded version vector,
  *   which gives a client read-your-writes across nodes.
  * - `fresh` waits until this node has all writes that any node had acknowledged when the request began.
  * - `settled` also waits for the nodes that are out of reach, and until duplicates are undone.
  * - `backing` waits while documents are saved to, or loaded from, the backing store of a collection, such as S3.
+ * - `deletePrefix` waits like `fresh`, and then until the keys with a prefix are deleted.
  *
  * Cost: the node checks each wait for replication after each step of the driver, so their number is limited.
  */
@@ -17,14 +18,17 @@ import { joinInSteps, type Steps } from '../../base/steps.js';
 import { readBackingRequest } from '../../protocol/collections.js';
 import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
+import { readPrefixDeletion } from '../../protocol/prefix-deletion.js';
 import { readSettledOperand } from '../../protocol/settled.js';
 import { ValueEncoder } from '../../protocol/value-encoder.js';
 import type { Engine } from '../../store/engine.js';
 import { whenSettled } from '../cluster/settled.js';
 import type { CatchUp, WaitOptions } from '../cluster/waits.js';
+import type { Erasure } from './erasure.js';
 
 /** The waits of the node (node/cluster/waits.ts). */
 export interface NodeWaits {
+  readonly erasure: Erasure;
   /** Errors: BAD_TOKEN, LOST_WRITES, TIMEOUT, SHUTTING_DOWN. */
   waitForToken(token: string, options: WaitOptions): Promise<void>;
   /** Errors: SHUTTING_DOWN. */
@@ -94,6 +98,8 @@ export class ReplicationWaits {
     const [waits, store] = [this.#nodeWaits, this.#store];
     // A wait for a token has practically no timeout here. It ends through `cancel` if the client gives up.
     if (token !== undefined) return waits.waitForToken(token, { timeoutMs: MAX_TIMER_MS, signal });
+    if (operation.code === Op.store.deletePrefix)
+      return waits.erasure.deletePrefix(readPrefixDeletion(operation), signal);
     if (operation.code === Op.store.fresh) {
       const { unreachable, reached } = await waits.fresh({ timeoutMs: FRESH_MS, signal });
       return { unreachable, reached };

@@ -2,6 +2,7 @@
  * The summary of a backup, and the options of a restore. These types belong to the API of the package, which must
  * compile without the types of Node.js. So they are apart from backup.ts, which needs those types.
  */
+import type { CopyReport } from './copy-report.js';
 
 /** The first record of a backup. */
 export interface BackupHeader {
@@ -45,24 +46,7 @@ interface DocumentReport {
   readonly unstoredCollections?: readonly string[];
 }
 
-/** The keys that `undelete` has skipped. Each field is absent if there are none. */
-export interface SkipReport {
-  /** The number of keys that exist with other content than in the backup, and the first hundred. The log has 10,000. */
-  readonly differing?: number;
-  readonly differingKeys?: readonly string[];
-  /** The first hundred keys that could not be written. */
-  readonly refusedKeys?: readonly string[];
-}
-
-export type BackupSummary = BackupHeader & BackupEnd & Partial<Deletions> & DocumentReport & SkipReport;
-
-/** @internal */
-export function joinSkipReports(reports: readonly SkipReport[]): SkipReport {
-  const differing = reports.reduce((sum, report) => sum + (report.differing ?? 0), 0);
-  const differingKeys = reports.flatMap((report) => report.differingKeys ?? []).slice(0, 100);
-  const refusedKeys = reports.flatMap((report) => report.refusedKeys ?? []).slice(0, 100);
-  return { ...(differing > 0 && { differing, differingKeys }), ...(refusedKeys.length > 0 && { refusedKeys }) };
-}
+export type BackupSummary = BackupHeader & BackupEnd & Partial<Deletions> & DocumentReport & CopyReport;
 
 /** @internal */
 export function joinDocumentReports(reports: readonly DocumentReport[]): DocumentReport {

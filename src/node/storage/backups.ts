@@ -7,13 +7,10 @@ import type { NodeLog } from '../runtime/log.js';
 import type { ConnectionMemory } from '../memory/connection-memory.js';
 import { restoreBackup } from './backup-reader.js';
 import { writeBackup } from './backup.js';
-import {
-  type BackupEnd,
-  type BackupSummary,
-  joinDocumentReports,
-  joinSkipReports,
-  type RestoreOptions,
-} from './backup-summary.js';
+import { type BackupEnd, type BackupSummary, joinDocumentReports } from './backup-summary.js';
+import { joinCopyReports } from './copy-report.js';
+import { exportKeys, importKeys } from './export.js';
+import type { CopySummary } from './key-copy.js';
 import { DocumentFilter } from './document-filter.js';
 import { DownloadLimit } from './download-limit.js';
 import { StreamedFile } from './streamed-file.js';
@@ -21,6 +18,7 @@ import { Undelete } from './undelete.js';
 import type { BackupSlices } from '../../objects/blobs/backup-slices.js';
 import type { BackedCollections } from '../../objects/documents/backed-collections.js';
 import type { RestoredDocuments } from '../../objects/documents/document-restore.js';
+import type { RestoreRequest } from './copy-options.js';
 
 export interface BackupsOptions {
   readonly store: Engine;
@@ -34,6 +32,10 @@ export interface BackupsOptions {
   readonly slices: () => BackupSlices | undefined;
   /** Undefined if the node saves no documents in backing stores. */
   readonly collections: () => BackedCollections | undefined;
+  /** Resolves once the store has no traces of the keys whose deletion all members have. */
+  readonly purge: () => Promise<void>;
+  /** A settled read. */
+  readonly settled: () => Promise<void>;
   /** Called in the turn of the event loop in which a backup has been merged. */
   readonly onRestored: () => void;
 }
@@ -55,6 +57,7 @@ export class Backups {
 
   async *#stream(): AsyncGenerator<Uint8Array, void, undefined> {
     const { store, cluster, secret, log } = this.#options;
+    await this.#options.purge();
     const slices = await this.#options.slices()?.beginBackup();
     try {
       yield* writeBackup(store.replica, cluster, secret, slices);
@@ -70,17 +73,21 @@ export class Backups {
   /** Merges a backup, completely or not at all. Errors: OVER_BUDGET, BACKING_STORE_FAILED, and those of `restoreBackup`. */
   async restore(
     backup: AsyncIterable<Uint8Array>,
-    { unsigned = false, undelete = false, prefix = '' }: RestoreOptions = {},
+    options: RestoreRequest = {},
     around = (merge: () => void): void => merge(),
   ): Promise<BackupSummary> {
     const { store, secret, log, connectionMemory, onRestored } = this.#options;
+    const { unsigned = false, undelete = false, dryRun = false } = options;
+    // Another node may have added the same keys in an attempt that was interrupted.
+    if (options.add === true) await this.#options.settled();
+    if (dryRun || options.to !== undefined) return this.#copyWithoutMerge(backup, options);
     // `connectionMemory` aborts this controller if the node needs the memory of the restore.
     const released = new AbortController();
     const file = new StreamedFile(backup, released.signal);
     const merge = async (): Promise<BackupSummary> => {
       const collections = this.#options.collections();
       const filter = collections?.hasStores === true ? new DocumentFilter(store) : undefined;
-      const undeletion = undelete ? new Undelete(store, log, filter && collections?.unloaded) : undefined;
+      const undeletion = undelete ? new Undelete(store, log, this.#documents) : undefined;
       let documents: RestoredDocuments | undefined;
       const beforeMerge = async ({ time }: BackupEnd): Promise<() => void> => {
         await filter?.prepare(async (copy) => {
@@ -101,18 +108,58 @@ export class Backups {
       onRestored();
       const { skipped = [], deleted = 0, unstored = [] } = documents ?? {};
       for (const key of skipped) log.warn({ key }, 'left out an unsaved change of the backup; a later version stays');
-      const undeleted = (await undeletion?.run(prefix)) ?? 0;
+      const copied = await undeletion?.run(options);
+      const undeleted = copied?.imported ?? 0;
       return {
         ...summary,
         deleted: Math.max(0, summary.deleted + deleted - undeleted),
         undeleted,
-        ...joinSkipReports([undeletion?.skipped ?? {}]),
+        ...joinCopyReports([copied ?? {}], dryRun),
         ...joinDocumentReports([
           { skippedDocuments: skipped.length, skippedKeys: skipped, unstoredCollections: [...unstored] },
         ]),
       };
     };
     return connectionMemory.countDuring('a restore', () => file.bufferedBytes, merge(), released);
+  }
+
+  async #copyWithoutMerge(backup: AsyncIterable<Uint8Array>, options: RestoreRequest): Promise<BackupSummary> {
+    const { replace = false, dryRun = false, prefix = '', to } = options;
+    const [summary, undeletion] = await this.read(backup, options.unsigned === true);
+    let copied: CopySummary;
+    if (to === undefined) copied = await undeletion.run(options);
+    else {
+      const lines = exportKeys(undeletion.backup, prefix);
+      copied = await importKeys(
+        this.#options.store,
+        lines,
+        { ...options, replace, dryRun },
+        undefined,
+        this.#documents,
+      );
+    }
+    return { ...summary, deleted: 0, undeleted: copied.imported, ...joinCopyReports([copied], dryRun) };
+  }
+
+  /** Reads a backup into a temporary store only. Errors: OVER_BUDGET, and those of `restoreBackup`. */
+  async read(backup: AsyncIterable<Uint8Array>, unsigned: boolean): Promise<[BackupSummary, Undelete]> {
+    const { store, secret, log, connectionMemory } = this.#options;
+    const released = new AbortController();
+    const file = new StreamedFile(backup, released.signal);
+    const undeletion = new Undelete(store, log, this.#documents);
+    const around = (merge: () => void): void => {
+      store.replica.checkMemoryForFrame();
+      merge();
+    };
+    const reading = restoreBackup(undeletion.backup, file, unsigned ? undefined : secret, { around, isOwnData: true });
+    const summary = await connectionMemory.countDuring('a restore', () => file.bufferedBytes, reading, released);
+    await undeletion.load();
+    return [summary, undeletion];
+  }
+
+  get #documents(): BackedCollections['unloaded'] | undefined {
+    const collections = this.#options.collections();
+    return collections?.hasStores === true ? collections.unloaded : undefined;
   }
 
   /** Falls back to the current time if the backup's time is invalid (NaN), or comes from a clock that was ahead. */

@@ -5,22 +5,16 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Batches } from '../../base/steps.js';
 import { utf8 } from '../../base/text.js';
-import { bounded, boundsOf, isDurableOnly } from '../../crdt/bounded/bounded.js';
-import type { Bounds } from '../../crdt/bounded/escrow.js';
 import { Turn } from '../../system/turn.js';
 import type { Access } from '../../store/writes/access.js';
 import { KeyCollector } from '../../store/replica/changes/key-collector.js';
 import { POLICY_PREFIX, type StoredPolicy } from '../../store/features/collections/policy.js';
 import { dataTypeOf } from '../../store/data-types/data-type.js';
 import type { Engine } from '../../store/engine.js';
-import type { PlainKey } from '../../store/data-types/formats/key-format.js';
-import { readPlainKey } from '../../store/api/export/plain-key.js';
-import { DELETED, exportKeys } from './export.js';
+import type { BoundedLine } from './bounded-copy.js';
+import { DELETED, exportKeys, readExportedKey } from './export.js';
 
-export interface ChangedKey extends PlainKey {
-  readonly bounds?: Bounds | undefined;
-  readonly durableOnly?: true | undefined;
-}
+export type ChangedKey = BoundedLine;
 
 export type ChangeLine =
   | ChangedKey
@@ -61,15 +55,10 @@ function lineOf(change: ChangeLine): Uint8Array {
   return utf8(`${JSON.stringify(change)}\n`);
 }
 
-/** Like `readPlainKey`, but also names a key that is gone or has no format, and the bounds of a counter. */
+/** Like `readExportedKey`, but also names a key that is gone or has no format. */
 export function* readChange(access: Access, key: string): Batches<ChangedKey> {
   const type = access.typeOf(key);
   if (type === undefined || dataTypeOf(type).format === undefined)
     return yield [{ key, type: type ?? DELETED, value: null }];
-  if (type !== 'bounded') return yield* readPlainKey(access, key);
-  const { cells, slots } = access.replica;
-  const head = cells.head(access.readableCell(bounded.tag, key));
-  const [bounds, durableOnly] = [boundsOf(slots, head), isDurableOnly(slots, head) || undefined];
-  for (const parts of readPlainKey(access, key))
-    yield typeof parts === 'object' ? parts.map((part) => ({ ...part, bounds, durableOnly })) : parts;
+  yield* readExportedKey(access, key);
 }

@@ -7,15 +7,19 @@
  * generator to its end with such pauses.
  */
 import { MerganserError } from '../../base/error.js';
-import { LATER } from '../../base/steps.js';
+import { type Batches, LATER } from '../../base/steps.js';
 import type { Engine } from '../../store/engine.js';
 import { checkIntegers } from '../../base/json/json-encoder.js';
 import { stringify } from '../../base/json/json-text.js';
-import type { ImportSummary } from '../../store/api/export/key-import.js';
+import { bounded, boundsOf, isDurableOnly } from '../../crdt/bounded/bounded.js';
+import type { Access } from '../../store/writes/access.js';
 import { makeRoomForJson } from '../../store/api/export/parsed-size.js';
 import { readPlainKey } from '../../store/api/export/plain-key.js';
 import type { PlainKey } from '../../store/data-types/formats/key-format.js';
 import type { SnapshotView } from '../../store/features/snapshots/snapshot-view.js';
+import type { BoundedLine } from './bounded-copy.js';
+import { type CopyOptions, renamed } from './copy-options.js';
+import { type CopySummary, KeyCopy } from './key-copy.js';
 import { linesIn } from './lines.js';
 import { Turn } from '../../system/turn.js';
 import type { UnloadedDocuments } from '../../objects/documents/unloaded-documents.js';
@@ -35,10 +39,8 @@ interface ExportOptions {
   readonly accepts?: (key: string, view: SnapshotView) => boolean;
 }
 
-export interface ImportOptions {
-  /** Whether keys that exist are replaced. */
+export interface ImportOptions extends CopyOptions {
   readonly replace: boolean;
-  /** Whether everything is checked, but nothing changes. */
   readonly dryRun: boolean;
 }
 
@@ -69,7 +71,7 @@ export class ImportMemory {
 export async function* exportKeys(
   store: Engine,
   prefix: string,
-  { read = readPlainKey, only, accepts }: ExportOptions = {},
+  { read = readExportedKey, only, accepts }: ExportOptions = {},
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const turn = new Turn();
   const incomplete = new Set(store.replica.keysInImport);
@@ -101,6 +103,16 @@ export async function* exportKeys(
   }
 }
 
+/** Like `readPlainKey`, but a bounded counter has its bounds. */
+export function* readExportedKey(access: Access, key: string): Batches<BoundedLine> {
+  if (access.typeOf(key) !== 'bounded') return yield* readPlainKey(access, key);
+  const { cells, slots } = access.replica;
+  const head = cells.head(access.readableCell(bounded.tag, key));
+  const settings = { bounds: boundsOf(slots, head), ...(isDurableOnly(slots, head) && { durableOnly: true as const }) };
+  for (const parts of readPlainKey(access, key))
+    yield typeof parts === 'object' ? parts.map((part) => ({ ...part, ...settings })) : parts;
+}
+
 /**
  * Creates the keys that the lines describe. Errors: BAD_ARGUMENT for a wrong line, OUT_OF_MEMORY for one that does not
  * fit, and those of writes. The message names the line, and the keys before it are imported.
@@ -108,11 +120,12 @@ export async function* exportKeys(
 export async function importKeys(
   store: Engine,
   chunks: AsyncIterable<Uint8Array>,
-  { replace, dryRun }: ImportOptions,
+  options: ImportOptions,
   memory: ImportMemory = new ImportMemory(),
   documents?: UnloadedDocuments,
-): Promise<ImportSummary> {
-  const importer = store.importKeys(replace, dryRun);
+): Promise<CopySummary> {
+  const { replace, dryRun } = options;
+  const importer = new KeyCopy(store, options);
   const turn = new Turn();
   const { signal } = memory.released;
   let lineNumber = 1;
@@ -121,12 +134,12 @@ export async function importKeys(
       signal.throwIfAborted();
       // Throws OUT_OF_MEMORY if the heap has no room for the parsed line.
       makeRoomForJson(store.replica, line);
-      const plain = line.trim() === '' ? undefined : parseLine(line);
+      const plain = line.trim() === '' ? undefined : renamed(parseLine(line), options);
       // A document that only the backing store has exists too.
       const loading = plain && (replace ? documents?.settle(plain.key) : documents?.load(plain.key));
       if (loading !== undefined) await loading;
       if (plain?.type === DELETED) {
-        importer.finish();
+        importer.checkComplete();
         if (replace && !dryRun) await turn.run(store.deleteInSteps(plain.key));
       } else if (plain !== undefined) await turn.run(importer.add(plain));
       memory.heldBackBytes = importer.isBuffering ? memory.heldBackBytes + PARSED_FACTOR * line.length : 0;
@@ -135,7 +148,7 @@ export async function importKeys(
     }
     // An error of `finish` concerns the last line.
     lineNumber--;
-    importer.finish();
+    await importer.finish();
   } catch (error) {
     await turn.run(importer.abandon());
     if (!(error instanceof MerganserError)) throw error;

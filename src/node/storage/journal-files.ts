@@ -83,6 +83,9 @@ export class JournalFiles {
   #insufficientRoom = 0;
   /** The size of the files at which the last checkpoint exceeded a quota, which the free space does not show. */
   #quotaBytes = Number.POSITIVE_INFINITY;
+  /** The callers of `replaceAll` that wait for the next checkpoint, and for the one in progress. */
+  #requests: ((isReplaced: boolean) => void)[] = [];
+  #begunRequests: ((isReplaced: boolean) => void)[] = [];
 
   constructor({ replica, files, checkpointBytes, lastNumber, isAppendable }: Recovered, options: JournalFilesOptions) {
     this.#older = [...files];
@@ -151,8 +154,22 @@ export class JournalFiles {
     return this.#room < CHECKPOINT_GROWTH * Math.max(this.#checkpointBytes, bytes) - bytes;
   }
 
+  /** Requests a checkpoint. Resolves with whether it has replaced the present files. */
+  replaceAll(): Promise<boolean> {
+    return new Promise((resolve) => this.#requests.push(resolve));
+  }
+
+  get isCheckpointRequested(): boolean {
+    return this.#requests.length > 0;
+  }
+
+  #failRequests(): void {
+    for (const answer of [...this.#requests.splice(0), ...this.#begunRequests.splice(0)]) answer(false);
+  }
+
   /**
    * A checkpoint is due in any of these cases:
+   * - it was requested;
    * - the ghosts in the files would take too much memory at the next start;
    * - the changes since the last checkpoint are larger than both that checkpoint and `leastBytes`, or an eighth of
    *   the free space if that is less. Nodes begin a little earlier, each at its own time;
@@ -162,7 +179,7 @@ export class JournalFiles {
    * A postponed checkpoint is tried again once the free space has grown or halved, since the data may have shrunk.
    */
   needsCheckpoint(leastBytes: number): boolean {
-    if (this.#droppedGhostBytes > this.#options.ghostBytes) return true;
+    if (this.isCheckpointRequested || this.#droppedGhostBytes > this.#options.ghostBytes) return true;
     const changedBytes = this.bytes - this.#checkpointBytes;
     const [room, last] = [this.#room, this.#checkpointBytes];
     const tried = this.#insufficientRoom;
@@ -199,6 +216,7 @@ export class JournalFiles {
   /** Creates the checkpoint file. The caller fills it, and then calls `adopt`. Errors: those of the disk. */
   async beginCheckpoint(): Promise<void> {
     this.#checkpoint = await this.#create();
+    this.#begunRequests.push(...this.#requests.splice(0));
     this.#ghostBytesBeforeCheckpoint = this.#droppedGhostBytes;
     this.#droppedGhostBytes = 0;
     this.#insufficientRoom = 0;
@@ -212,6 +230,7 @@ export class JournalFiles {
   async postpone(checkpoint: OpenJournal, isOverQuota: boolean): Promise<boolean> {
     const { disk, ghostBytes, log } = this.#options;
     if (this.#current === undefined || this.#ghostBytesBeforeCheckpoint > ghostBytes) return false;
+    this.#failRequests();
     await ignoreErrors(checkpoint.close());
     if (isOverQuota) {
       // The size of the file includes the part of the last append that fitted.
@@ -247,7 +266,10 @@ export class JournalFiles {
     await disk.rename(checkpointName(checkpoint.number), journalName(checkpoint.number));
     await disk.sync();
     assert(checkpoint.unsyncedBytes === 0, 'journals are deleted only after their successor is synced');
-    this.#removal = this.#remove(this.#current, this.#older);
+    const requests = this.#begunRequests.splice(0);
+    this.#removal = this.#remove(this.#current, this.#older).then(() => {
+      for (const answer of requests) answer(true);
+    });
     this.#current = checkpoint;
     this.#checkpoint = undefined;
     this.#older = [];
@@ -289,6 +311,7 @@ export class JournalFiles {
   /** Stops writing to the open files after a failure of the disk, which may have lost their last changes. */
   async giveUp(): Promise<void> {
     const [current, checkpoint] = [this.#current, this.#checkpoint];
+    this.#failRequests();
     for (const file of this.open) await ignoreErrors(file.close());
     // The synced part of the current file is intact, and is needed until the next checkpoint is complete.
     if (current !== undefined) this.#older.push(current.stored);
@@ -299,6 +322,7 @@ export class JournalFiles {
   }
 
   async close(): Promise<void> {
+    this.#failRequests();
     await this.#removal;
     for (const file of this.open) await file.close();
   }

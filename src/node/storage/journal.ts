@@ -360,6 +360,14 @@ export class Journal implements DiskPort {
     return isSaved();
   }
 
+  /** Writes a checkpoint now. Resolves with whether it has replaced the present files. */
+  async rewrite(): Promise<boolean> {
+    if (this.#isClosed) return false;
+    const replaced = this.#files.replaceAll();
+    this.step();
+    return replaced;
+  }
+
   /** Saves all changes and closes the files. Errors: DISK_FAILED. */
   async close(): Promise<void> {
     const isSaved = await this.save();
@@ -389,7 +397,7 @@ export class Journal implements DiskPort {
     if (this.#isBackingOff) return false;
     const { current, checkpoint } = this.#files;
     // There is no current file in a new folder, or after a failure of the disk. A checkpoint then creates one.
-    const hasCheckpointWork = current === undefined || checkpoint !== undefined;
+    const hasCheckpointWork = current === undefined || checkpoint !== undefined || this.#files.isCheckpointRequested;
     if (hasCheckpointWork || this.#answersMs !== undefined) return true;
     const mustSync = this.#hasOpenSyncRequest && !this.synced.covers(current.written);
     return this.#hasUnwrittenChanges || mustSync || this.#mustCheckFiles;

@@ -18,6 +18,7 @@ import { assert } from '../../base/assert.js';
 import type { DiskPort } from '../../sync/options.js';
 import { LostJournal } from './lost-journal.js';
 import { ignoreErrors } from './open-journal.js';
+import { Turn } from '../../system/turn.js';
 import { Recovery } from './recovery.js';
 
 export interface StoredDataOptions {
@@ -42,6 +43,8 @@ export interface StoredDataOptions {
   readonly acceptDamage: boolean;
 }
 
+/** Old data that a reset, a split or a damaged journal has left for the operator. */
+const SET_ASIDE = /\.(?:evicted|damaged)$|^before-split-/;
 const UNREAD = { bytes: 0, missingBytes: 0, checkpoint: undefined, problem: undefined, damage: undefined };
 
 export class StoredData implements DiskPort {
@@ -137,6 +140,19 @@ export class StoredData implements DiskPort {
     for (const end of torn) log.warn({}, `${end}, as after a loss of power`);
     if (damage !== undefined) log.error({ code: 'BAD_DATA_FOLDER' }, damage);
     return members;
+  }
+
+  /** Rewrites the files that can have deleted data. Returns what is left, in sentences. */
+  async rewrite(): Promise<string[]> {
+    const { folder, store } = this.#options;
+    const left: string[] = [];
+    if (!(await this.journal.rewrite()))
+      left.push(`its journal could not be rewritten: ${this.journal.status.problem ?? 'the volume lacks room'}`);
+    const { disk } = store.replica;
+    if (disk !== undefined && !(await new Turn().run(disk.scrub()))) left.push('its spill file could not be rewritten');
+    const old = (await folder.names()).filter((name) => SET_ASIDE.test(name));
+    if (old.length > 0) left.push(`it keeps ${old.join(', ')} in ${folder.path} for you; delete them`);
+    return left;
   }
 
   /** Flushes the last changes and unlocks the folder. Returns whether the folder has all writes. */

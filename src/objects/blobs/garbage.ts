@@ -36,6 +36,8 @@ export class Garbage {
   readonly #unreferencedSince = new SplitMap<number>();
   /** Blobs that were on the disk at startup, and for which no record or further slice has been seen since. */
   readonly #inherited = new SplitMap<true>();
+  /** The blobs for which `deleteAbandoned` has found no record yet. */
+  readonly #abandoned = new SplitMap<true>();
 
   constructor(slices: Slices) {
     this.#slices = slices;
@@ -57,6 +59,7 @@ export class Garbage {
    */
   noteUse(id: string): void {
     this.#unreferenced.delete(id);
+    this.#abandoned.delete(id);
     this.#unreferencedSince.delete(id);
     this.#inherited.delete(id);
   }
@@ -71,6 +74,25 @@ export class Garbage {
       if (turn.isOver) await turn.next();
     }
     this.#inherited.clear();
+  }
+
+  /** Deletes the blobs that had a record, and have none now. Calls must not overlap. */
+  async deleteAbandoned(search: Search): Promise<void> {
+    const turn = new Turn();
+    for (const name of this.#slices.names()) {
+      if (this.#slices.hadRecord(name)) this.#abandoned.set(blobIdOf(name), true);
+      if (turn.isOver) await turn.next();
+    }
+    if (this.#abandoned.isEmpty) return;
+    try {
+      await search(({ id }) => this.noteUse(id));
+      for (const name of this.#slices.names()) {
+        if (turn.isOver) await turn.next();
+        if (this.#abandoned.has(blobIdOf(name)) && !this.#arriving.has(blobIdOf(name))) await this.#slices.delete(name);
+      }
+    } finally {
+      this.#abandoned.clear();
+    }
   }
 
   /** Deletes blobs at once. */

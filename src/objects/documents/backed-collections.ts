@@ -59,7 +59,7 @@ import {
 import { InOrder } from '../../system/in-order.js';
 import { inParallel } from '../../system/in-parallel.js';
 import { Lookups } from './lookups.js';
-import type { Documents } from './comparison.js';
+import { backedCollectionsOf, type Documents } from './comparison.js';
 import { documentKeys, POLICIES, storedPages } from './document-keys.js';
 import { DocumentRestore, type RestoredDocuments } from './document-restore.js';
 import { FolderCheck } from './folder-check.js';
@@ -392,6 +392,28 @@ export class BackedCollections {
       prefix,
       (key) => this.#storage.partition?.hasKey(key) !== false && isWanted(key),
     );
+  }
+
+  /** Pages of the keys with a prefix that have an object, or will have one. Errors: BACKING_STORE_FAILED. */
+  async *storedKeys(prefix: string): AsyncGenerator<readonly string[], void> {
+    const isWanted = (key: string): boolean => key.startsWith(prefix) && this.#storage.partition?.hasKey(key) !== false;
+    for (const { name, backed } of backedCollectionsOf(this.#documents)) {
+      if (!documentPrefix(name).startsWith(prefix) && !prefix.startsWith(documentPrefix(name))) continue;
+      // Before the listing, during which their uploads may end.
+      const waiting = new Set(
+        (await backed.changedKeys(folderOf(name))).flatMap((key) => documentKeyOf(name, key) ?? []),
+      );
+      for await (const page of storedPages(backed, name)) {
+        for (const key of page.keys()) waiting.delete(key);
+        yield [...page.keys()].filter(isWanted);
+      }
+      yield [...waiting].filter(isWanted);
+    }
+  }
+
+  /** Like `save`, for the documents with these keys. */
+  async saveKeys(keys: readonly string[], signal: AbortSignal): Promise<void> {
+    await inParallel(keys, (key) => this.save(...(readDocumentKey(key) as [string, string])), { signal });
   }
 
   /** The bucket that the policy of a collection names. Errors: BAD_KEY, BAD_CONFIG. */

@@ -44,6 +44,12 @@ export const RESERVED = {
   gaugeLedger: { prefix: 'ledger/', split: 'key', backup: 'live', export: 'omitted' },
   movedShares: { prefix: 'moved/', split: 'key', backup: 'live', export: 'omitted' },
   awareness: { prefix: 'doc/', split: 'key', backup: 'live', export: 'omitted' },
+  added: { prefix: 'added/', split: 'key', backup: 'merged', export: 'omitted' },
+
+  // Deleted keys, by hashes of their names.
+  deletedCounter: { prefix: 'deleted counter/', split: 'partitions', backup: 'merged', export: 'omitted' },
+  deletedPrefix: { prefix: 'deleted prefix/', split: 'all', backup: 'merged', export: 'omitted' },
+  compaction: { prefix: 'compaction/', split: 'all', backup: 'merged', export: 'omitted' },
 
   // Collections and caches.
   policy: { prefix: 'collection/', split: 'collection', backup: 'merged', export: 'copied' },

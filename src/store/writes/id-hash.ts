@@ -1,5 +1,6 @@
 /** The stored form of an id: 84 bits of SHA-256, as ASCII. A weaker hash would let a tenant aim at the ids of others. */
 import { digest } from 'lib0/hash/sha256';
+import { toBase64url } from '../../base/base64url.js';
 import { charCodeAt, utf8 } from '../../base/text.js';
 
 export const HASH_LENGTH = 12;
@@ -12,6 +13,11 @@ const portableSha256: Sha256 = (text) => String.fromCharCode(...digest(utf8(text
 
 export function hashOf(...parts: readonly (string | number)[]): string {
   return hashOfParts(parts);
+}
+
+/** Like `hashOf`, for the name of a reserved key. */
+export function printableHashOf(...parts: readonly string[]): string {
+  return toBase64url(utf8(hashOfParts(parts)));
 }
 
 export function hashOfParts(parts: readonly unknown[], sha256: Sha256 = portableSha256): string {

@@ -34,6 +34,8 @@ import { provenAnswer } from '../../cluster/peers/admin-request.js';
 export interface AdminSource extends InvitationSource, PartitionSource, TokenSource {
   /** Compares this node's data with every peer. */
   verify(repair: boolean): Promise<readonly Verification[]>;
+  /** Removes deleted data from the files of all members. */
+  compact(): Promise<object>;
   /** Confirms that the cluster is new: no unknown node has earlier data. Bounded counters wait for this. */
   bootstrap(): void;
   /** The bounded counters with a prefix in which crashes have frozen rights of this node. Errors: those of writes. */
@@ -141,6 +143,7 @@ export function adminApp(source: AdminSource): Hono {
       source.leave(force === true).then((undeliveredSlices) => ({ state: 'left', undeliveredSlices })),
     );
   });
+  app.post('/compact', withFields({}), () => answerAfter(source.compact()));
   app.post('/drain', withFields({}), () => answerAfter(source.drain().then(() => ({ state: 'drained' }))));
   app.post('/reset', withFields({}), (c) =>
     answerWithProblems(() => {

@@ -10,13 +10,14 @@ import { type Context, Hono, type MiddlewareHandler } from 'hono';
 import { MerganserError } from '../../../base/error.js';
 import { refuseFinalStar } from '../../../base/prefix.js';
 import type { AccessControl } from '../../access/access-control.js';
-import type { BackupSummary, RestoreOptions } from '../../storage/backup-summary.js';
+import type { BackupSummary } from '../../storage/backup-summary.js';
 import type { ImportSummary } from '../../../store/api/export/key-import.js';
 import type { ImportOptions } from '../../storage/export.js';
 import { realTimers } from '../../runtime/timers.js';
 import { limitPauses } from './download.js';
 import { hasOption, refuseOtherParameters } from './parameters.js';
 import { problem } from '../../http/problem.js';
+import { checkCopyOptions, checkRestoreRequest, type RestoreRequest } from '../../storage/copy-options.js';
 
 export interface BackupSource {
   readonly access: AccessControl;
@@ -27,7 +28,7 @@ export interface BackupSource {
    * Resolves when the data is on disk, if the node has a data folder. Errors: BAD_BACKUP, DISK_FAILED, and those of
    * writes.
    */
-  restore(backup: AsyncIterable<Uint8Array>, options: RestoreOptions): Promise<BackupSummary>;
+  restore(backup: AsyncIterable<Uint8Array>, options: RestoreRequest): Promise<BackupSummary>;
   /** The keys that begin with the prefix, as JSON lines. Errors: OVER_BUDGET. */
   exportKeys(prefix: string): AsyncIterable<Uint8Array>;
   /** Without partitions: all keys, and then their changes. Errors: OVER_BUDGET. */
@@ -43,6 +44,8 @@ export interface BackupSource {
   servePart?(partition: number, task: object, body: AsyncIterable<Uint8Array>): Promise<AsyncIterable<Uint8Array>>;
 }
 
+const COPY_PARAMETERS = { add: true, replace: true, bounded: true, 'dry-run': true, prefix: true, to: true } as const;
+
 /** Errors that are caused by the state of the node, not by the request. They are answered with 503. */
 const UNAVAILABLE: ReadonlySet<string> = new Set([
   'BACKING_STORE_FAILED',
@@ -54,6 +57,7 @@ const UNAVAILABLE: ReadonlySet<string> = new Set([
   'EVICTED',
   'NOT_READY',
   'PARTITION_UNAVAILABLE',
+  'TIMEOUT',
   'WRONG_NODE',
 ]);
 
@@ -76,22 +80,17 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
     answerDownload(c, () => source.backup(), 'application/octet-stream'),
   );
   // With `?unsigned`, the backup is accepted even if the secret of this cluster has not signed it.
-  app.post('/backup', refuseOtherParameters({ unsigned: true, undelete: true, prefix: true }), (c) =>
-    answerUpload(c, (body) =>
-      source.restore(body, {
-        unsigned: hasOption(c, 'unsigned'),
-        undelete: hasOption(c, 'undelete'),
-        prefix: c.req.query('prefix'),
-      }),
-    ),
+  app.post('/backup', refuseOtherParameters({ unsigned: true, undelete: true, ...COPY_PARAMETERS }), (c) =>
+    answerUpload(c, (body) => {
+      const options = { unsigned: hasOption(c, 'unsigned'), undelete: hasOption(c, 'undelete'), ...copyOptionsOf(c) };
+      return source.restore(body, checkRestoreRequest(options));
+    }),
   );
   app.get('/export', refuseOtherParameters({ prefix: true, follow: true, supplement: true }), (c) =>
     answerDownload(c, () => beginExport(source, c), 'application/jsonl'),
   );
-  app.post('/import', refuseOtherParameters({ replace: true, 'dry-run': true }), (c) =>
-    answerUpload(c, (body) =>
-      source.importKeys(body, { replace: hasOption(c, 'replace'), dryRun: hasOption(c, 'dry-run') }),
-    ),
+  app.post('/import', refuseOtherParameters(COPY_PARAMETERS), (c) =>
+    answerUpload(c, (body) => source.importKeys(body, copyOptionsOf(c))),
   );
   app.post('/parts/:action', sameOrigin, async (c) => {
     try {
@@ -103,6 +102,20 @@ export function backupApp(source: BackupSource, sameOrigin: MiddlewareHandler): 
     }
   });
   return app;
+}
+
+/** Errors: BAD_ARGUMENT. */
+function copyOptionsOf(c: Context): ImportOptions {
+  const options = {
+    add: hasOption(c, 'add'),
+    replace: hasOption(c, 'replace'),
+    bounded: hasOption(c, 'bounded'),
+    dryRun: hasOption(c, 'dry-run'),
+    prefix: c.req.query('prefix'),
+    to: c.req.query('to'),
+  };
+  checkCopyOptions(options);
+  return options;
 }
 
 function beginExport(source: BackupSource, c: Context): AsyncIterable<Uint8Array> {

@@ -271,7 +271,14 @@ function otherPaths(): Json {
     'path',
   ]);
   return {
-    '/v1/keys': { get: readOperation('key', 'GET keys', 'Returns the names of keys, in order', page) },
+    '/v1/keys': {
+      get: readOperation('key', 'GET keys', 'Returns the names of keys, in order', page),
+      delete: readOperation('key', 'DELETE keys', 'Deletes all keys with a prefix, and returns their number', [
+        inQuery('prefix', TEXT, 'The beginning of the keys. It must end in one of / : | }'),
+        inQuery('dry-run', { type: 'boolean' }, 'Only count the keys'),
+        inQuery('limit', { type: 'integer' }, 'Stop after about this many keys; the answer then has more'),
+      ]),
+    },
     '/v1/changes': {
       get: readOperation('key', 'GET changes', 'Returns the present keys with a prefix, and then their changes', [
         inQuery('prefix', TEXT, 'Return the keys that begin with this text'),

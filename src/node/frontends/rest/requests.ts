@@ -5,10 +5,11 @@
  *
  * The same rules hold as for SDK clients: permissions, durability, fairness and the memory of connections.
  *
- * `answer` dispatches a request to one of four paths:
+ * `answer` dispatches a request to one of five paths:
  *
  *   blob      `#answerBlob`: a binary object in the object store
  *   backing   `#answerBacking`: a request to the external storage of a collection, such as S3
+ *   prefix    `#answerPrefixDeletion`: the deletion of all keys with a prefix
  *   read      `#answerRead` → `#readFresh`, only with `Cache-Control: no-cache` → `#executeRead`
  *   write     `#answerWrite` receives the body → `#writeWithRetries` → `#executeWrite` → `#replyWhenDurable`
  *
@@ -39,6 +40,7 @@ import { RecentBlobs } from './recent-blobs.js';
 import { type ReadOrder, RecentReads } from './recent-reads.js';
 import { answerBacking, isBackingUrl } from './backing.js';
 import { answerBlob, isBlobUrl } from './blobs.js';
+import { answerPrefixDeletion, isPrefixDeletion } from './prefix-deletion.js';
 import { readBody } from './request-body.js';
 import { type RequestTurns, turnsOf } from './request-turns.js';
 import { MethodRefused } from './resources.js';
@@ -163,6 +165,7 @@ export class DataRequests implements Frontend {
     if (isBlobUrl(request.url)) this.#answerBlob(exchange);
     else if (isBackingUrl(request.url)) this.#answerBacking(exchange);
     else if (method === 'GET' || method === 'HEAD') this.#answerRead(exchange);
+    else if (isPrefixDeletion(request)) this.#answerPrefixDeletion(exchange);
     else this.#answerWrite(exchange);
   }
 
@@ -186,6 +189,14 @@ export class DataRequests implements Frontend {
     this.#closeWhenCredentialsEnd(exchange);
     recordTransfer(this.#host.service.recorder, Op.store.backing, '', response);
     const answered = answerBacking(this.#host.service, this.#host.connectionMemory, request, response, permissions);
+    answered.catch((error: unknown) => this.#retryOrFail(exchange, error));
+  }
+
+  #answerPrefixDeletion(exchange: Exchange): void {
+    const { response, permissions } = exchange;
+    this.#closeWhenCredentialsEnd(exchange);
+    recordTransfer(this.#host.service.recorder, Op.store.deletePrefix, '', response);
+    const answered = answerPrefixDeletion(this.#host.service, response, permissions);
     answered.catch((error: unknown) => this.#retryOrFail(exchange, error));
   }
 

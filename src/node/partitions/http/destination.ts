@@ -9,12 +9,13 @@ import { MAX_TRANSACTION_WRITES } from '../../../base/limits.js';
 import { isSteps, type Steps } from '../../../base/steps.js';
 import { commonPartition, hasHashTag } from '../../../protocol/partitions/scope.js';
 import { type Address, addressIn, isDataUrl } from '../../http/address.js';
+import { isPrefixDeletion } from '../../frontends/rest/prefix-deletion.js';
 import { bodyValue } from '../../frontends/rest/request-body.js';
 import type { Partitions } from '../partitions.js';
 import { isRead } from './call.js';
 
 /** A partition, or the kind of a request that concerns all of them (fan-out.ts). */
-export type Destination = number | 'query' | 'take' | 'policy' | 'backing';
+export type Destination = number | 'query' | 'take' | 'policy' | 'backing' | 'deletePrefix';
 
 /** The partition that answers reads of a policy. */
 export const POLICY_PARTITION = 0;
@@ -25,6 +26,7 @@ export function destinationOf(partitions: Partitions, request: IncomingMessage, 
   const { resource, parameters } = address;
   const { method } = request;
   if (listsPrefix(resource) && isRead(request)) return 'query';
+  if (isPrefixDeletion(request)) return 'deletePrefix';
   if (resource === 'backing' && method === 'POST') return 'backing';
   if (resource === 'collections') {
     if (isRead(request))

@@ -18,8 +18,8 @@ import type { Copy } from '../copy.js';
 import type { Partitions } from '../partitions.js';
 import type { Pins } from '../pins.js';
 import { requestPart } from './part-request.js';
-import type { RestoreOptions } from '../../storage/backup-summary.js';
 import { exportSupplement } from '../../storage/export-supplement.js';
+import type { RestoreRequest } from '../../storage/copy-options.js';
 
 /** How long a part waits for a copy that moves, and the pause between two attempts. */
 const SEARCH_MS = 5_000;
@@ -29,8 +29,9 @@ export type Bytes = AsyncIterable<Uint8Array>;
 export type Download = AsyncGenerator<Uint8Array, void, undefined>;
 
 type Task =
-  | { readonly action: 'reserve' | 'backup' | 'digest' }
-  | ({ readonly action: 'restore' } & Omit<RestoreOptions, 'unsigned'>)
+  | { readonly action: 'reserve' | 'backup' | 'digest' | 'compact' }
+  // Release 0.9 would ignore the options `dryRun`, `add` and `replace` of `restore`, but refuses `copy`.
+  | ({ readonly action: 'restore' | 'copy' } & Omit<RestoreRequest, 'unsigned'>)
   | { readonly action: 'export'; readonly prefix: string }
   | { readonly action: 'supplement' }
   | { readonly action: 'verify'; readonly repair: boolean; readonly timeoutMs?: number | undefined }
@@ -118,9 +119,9 @@ export class Parts {
 }
 
 async function execute({ handlers, node, parts }: Copy, task: Task, body: Bytes): Promise<object> {
-  if (task.action === 'restore')
-    return handlers.restore(body, { undelete: task.undelete === true, prefix: task.prefix });
+  if (task.action === 'restore' || task.action === 'copy') return handlers.restore(body, { ...task, unsigned: false });
   if (task.action === 'import') return handlers.importKeys(body, task);
+  if (task.action === 'compact') return parts.compaction.compact();
   if (task.action === 'digest') return handlers.digest();
   if (task.action === 'verify')
     return parts.waits.verify(task.repair, task.timeoutMs === undefined ? {} : { timeoutMs: task.timeoutMs });

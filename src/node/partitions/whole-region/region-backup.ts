@@ -16,12 +16,14 @@ import {
   type BackupHeader,
   type BackupSummary,
   joinDocumentReports,
-  joinSkipReports,
-  type RestoreOptions,
 } from '../../storage/backup-summary.js';
+import { joinCopyReports } from '../../storage/copy-report.js';
+import { exportKeys } from '../../storage/export.js';
+import { RegionImport } from './region-import.js';
 import { StreamedFile } from '../../storage/streamed-file.js';
 import type { Partitions } from '../partitions.js';
 import type { Bytes, Download, Parts } from './parts.js';
+import type { RestoreRequest } from '../../storage/copy-options.js';
 
 export async function* writeRegionBackup({ host, count }: Partitions, parts: Parts): Download {
   const { secret } = host.access;
@@ -50,12 +52,14 @@ export async function* writeRegionBackup({ host, count }: Partitions, parts: Par
 
 /** Errors: BAD_BACKUP, PARTITION_UNAVAILABLE, and those of the restore at a copy. */
 export async function restoreRegionBackup(
-  { host, count, reports }: Partitions,
+  partitions: Partitions,
   parts: Parts,
   backup: Bytes,
-  { unsigned = false, ...options }: RestoreOptions,
+  { unsigned = false, ...options }: RestoreRequest,
 ): Promise<BackupSummary> {
+  const { host, count, reports } = partitions;
   const { secret } = host.access;
+  const { dryRun = false } = options;
   const released = new AbortController();
   const file = new StreamedFile(backup, released.signal);
   const input = new BackupDecoder(file, unsigned ? undefined : secret);
@@ -68,12 +72,13 @@ export async function restoreRegionBackup(
     const header = await input.header();
     checkPartitions(header, count);
     const all = parts.all();
-    await host.backups.restore(nextPart(header), {}, (merge) => reports.keepDuring(merge));
+    if (dryRun || options.to !== undefined) await host.backups.read(nextPart(header), /* unsigned */ false);
+    else await host.backups.restore(nextPart(header), {}, (merge) => reports.keepDuring(merge));
     let [merged, deleted, undeleted] = [0, 0, 0];
     const summaries: BackupSummary[] = [];
     try {
       for (; merged < all.length; merged++) {
-        const part = await parts.run<BackupSummary>(merged, { action: 'restore', ...options }, nextPart(header));
+        const part = await restorePart(partitions, parts, merged, nextPart(header), options);
         if (options.undelete === true && part.undeleted === undefined)
           throw new MerganserError('BAD_ARGUMENT', `the node of partition ${merged} cannot undelete; upgrade it first`);
         summaries.push(part);
@@ -86,7 +91,7 @@ export async function restoreRegionBackup(
         deleted,
         undeleted,
         ...joinDocumentReports(summaries),
-        ...joinSkipReports(summaries),
+        ...joinCopyReports(summaries, dryRun),
       };
     } catch (error) {
       if (!(error instanceof MerganserError)) throw error;
@@ -99,6 +104,24 @@ export async function restoreRegionBackup(
   } finally {
     await file.close();
   }
+}
+
+async function restorePart(
+  partitions: Partitions,
+  parts: Parts,
+  partition: number,
+  part: Bytes,
+  options: RestoreRequest,
+): Promise<BackupSummary> {
+  const { add = false, replace = false, dryRun = false, prefix = '', to } = options;
+  if (to === undefined)
+    return parts.run(partition, { ...options, action: add || replace || dryRun ? 'copy' : 'restore' }, part);
+  // Under their new names, the keys belong to other partitions.
+  const [summary, { backup }] = await partitions.host.backups.read(part, /* unsigned */ false);
+  const copied = await new RegionImport(partitions, parts, { ...options, replace, dryRun }).run(
+    exportKeys(backup, prefix),
+  );
+  return { ...summary, deleted: 0, undeleted: copied.imported, ...joinCopyReports([copied], dryRun) };
 }
 
 /** Signs the messages of one part anew. Returns the content of the record that ends the part. */

@@ -7,10 +7,13 @@
  */
 import { MerganserError } from '../../../base/error.js';
 import { utf8 } from '../../../base/text.js';
-import type { PlainKey } from '../../../store/data-types/formats/key-format.js';
 import type { ImportSummary } from '../../../store/api/export/key-import.js';
 import { makeRoomForJson } from '../../../store/api/export/parsed-size.js';
 import { errorAtLine, ImportMemory, type ImportOptions, parseLine } from '../../storage/export.js';
+import { renamed } from '../../storage/copy-options.js';
+import { type CopyReport, joinCopyReports } from '../../storage/copy-report.js';
+import type { CopySummary } from '../../storage/key-copy.js';
+import { stringify } from '../../../base/json/json-text.js';
 import { linesIn } from '../../storage/lines.js';
 import type { Partitions } from '../partitions.js';
 import { type Bytes, type Download, type Parts, streamOf } from './parts.js';
@@ -35,6 +38,7 @@ export class RegionImport {
   readonly #memory = new ImportMemory();
   readonly #batches = new Map<number, Line[]>();
   readonly #summary = { imported: 0, existing: 0, expired: 0, omitted: 0 };
+  #report: CopyReport = {};
 
   constructor(partitions: Partitions, parts: Parts, options: ImportOptions) {
     this.#partitions = partitions;
@@ -43,7 +47,7 @@ export class RegionImport {
   }
 
   /** Errors: PARTITION_UNAVAILABLE, and those of an import without partitions. */
-  run(chunks: Bytes): Promise<ImportSummary> {
+  run(chunks: Bytes): Promise<CopySummary> {
     const memory = this.#memory;
     const importing = this.#import(this.#read(chunks));
     return this.#partitions.host.connectionMemory.countDuring(
@@ -54,7 +58,7 @@ export class RegionImport {
     );
   }
 
-  async #import(lines: AsyncGenerator<Line, void>): Promise<ImportSummary> {
+  async #import(lines: AsyncGenerator<Line, void>): Promise<CopySummary> {
     try {
       for await (const line of lines) {
         if (line.hasMore) {
@@ -72,7 +76,7 @@ export class RegionImport {
       // The batches precede a wrong line. So they are sent after an error too, and their own error comes first.
       await this.#sendBatches();
     }
-    return this.#summary;
+    return { ...this.#summary, ...this.#report };
   }
 
   async *#read(chunks: Bytes): AsyncGenerator<Line, void> {
@@ -80,7 +84,8 @@ export class RegionImport {
     let number = 1;
     try {
       for await (const text of linesIn(chunks, this.#memory.unfinished, this.#memory.released.signal)) {
-        if (text.trim() !== '') yield this.#lineOf(text, number);
+        const line = text.trim() === '' ? undefined : this.#lineOf(text, number);
+        if (line !== undefined) yield line;
         number++;
         if (turn.isOver) await turn.next();
       }
@@ -89,10 +94,12 @@ export class RegionImport {
     }
   }
 
-  #lineOf(text: string, number: number): Line {
+  #lineOf(text: string, number: number): Line | undefined {
     makeRoomForJson(this.#partitions.host.engine.replica, text);
-    const { key, more }: PlainKey = parseLine(text);
-    return { text, number, partition: this.#partitions.of(key), hasMore: more === true };
+    const plain = renamed(parseLine(text), this.#options);
+    if (plain === undefined) return undefined;
+    const sent = this.#options.to === undefined ? text : stringify(plain);
+    return { text: sent, number, partition: this.#partitions.of(plain.key), hasMore: plain.more === true };
   }
 
   async #sendBatches(): Promise<void> {
@@ -132,7 +139,9 @@ export class RegionImport {
   /** @param lines the numbers of the body's lines in the whole input */
   async #send(partition: number, body: Bytes, lines: readonly Pick<Line, 'number'>[]): Promise<void> {
     try {
-      const summary = await this.#parts.run<ImportSummary>(partition, { action: 'import', ...this.#options }, body);
+      const task = { ...this.#options, action: 'import', prefix: undefined, to: undefined } as const;
+      const summary = await this.#parts.run<CopySummary>(partition, task, body);
+      this.#report = joinCopyReports([this.#report, summary], task.dryRun);
       for (const outcome of Object.keys(this.#summary) as (keyof ImportSummary)[])
         this.#summary[outcome] += summary[outcome];
     } catch (error) {

@@ -3,12 +3,15 @@
  * and fails if one is missing.
  */
 import { type BackingRequest, documentKey, documentPrefix } from '../../../base/collection-name.js';
+import { compareUtf16 } from '../../../base/text-order.js';
+import { inParallel } from '../../../system/in-parallel.js';
 import { hasHashTag } from '../../../base/hash-slot.js';
 import type { ExactDigest } from '../../../store/replica/digests/exact-digest.js';
 import { fromJson } from '../../../base/json/json-value.js';
 import type { ImportSummary } from '../../../store/api/export/key-import.js';
 import type { CollectionBacking } from '../../assembly/collection-backing.js';
-import type { BackupSummary, RestoreOptions } from '../../storage/backup-summary.js';
+import type { BackupSummary } from '../../storage/backup-summary.js';
+import type { CompactionResult } from '../../storage/compaction.js';
 import { DownloadLimit } from '../../storage/download-limit.js';
 import type { ImportOptions } from '../../storage/export.js';
 import { keepAlive } from '../../runtime/timers.js';
@@ -19,7 +22,9 @@ import { type Bytes, type Download, Parts } from './parts.js';
 import { restoreRegionBackup, writeRegionBackup } from './region-backup.js';
 import { RegionImport } from './region-import.js';
 import { exportSupplement } from '../../storage/export-supplement.js';
+import type { RestoreRequest } from '../../storage/copy-options.js';
 
+const COMPACTED_AT_ONCE = 16;
 /** The states of a comparison, the worst first. */
 const STATES = ['DIFFERENT', 'not comparable yet', 'equal'];
 
@@ -44,7 +49,7 @@ export class WholeRegion implements WholeRegionPort {
     return this.#backups.admit(this.#logFailure(writeRegionBackup(this.#partitions, this.#parts)));
   }
 
-  restore(backup: Bytes, options: RestoreOptions): Promise<BackupSummary> {
+  restore(backup: Bytes, options: RestoreRequest): Promise<BackupSummary> {
     return restoreRegionBackup(this.#partitions, this.#parts, backup, options);
   }
 
@@ -67,6 +72,20 @@ export class WholeRegion implements WholeRegionPort {
 
   digest(): Promise<ExactDigest> {
     return (this.#digest ??= this.#computeDigest().finally(() => (this.#digest = undefined)));
+  }
+
+  async compact(): Promise<CompactionResult> {
+    const waiting: string[] = [];
+    await inParallel(
+      this.#parts.all(),
+      async (partition) => {
+        const result = await this.#parts.run<CompactionResult>(partition, { action: 'compact' });
+        waiting.push(...result.waiting.map((text) => `${text} (partition ${partition})`));
+      },
+      { workers: COMPACTED_AT_ONCE },
+    );
+    // The cluster store has the objects, among them those of the partitions' documents.
+    return { waiting: [...(await this.#partitions.host.compaction.compact()).waiting, ...waiting.sort(compareUtf16)] };
   }
 
   /** Compares one copy of each partition with all others. Returns the combined results by the node of the other copy. */

@@ -59,12 +59,24 @@ export interface Exemptions {
   readonly isKept?: ((head: number) => boolean) | undefined;
 }
 
+/** Tells which deleted bounded counters may be dropped (writes/escrow/deleted-counters.ts). */
+interface CounterRecords {
+  isTombstone(cell: number): boolean;
+  /** Whether a tombstone is known to have a record. Looks nothing up. */
+  isReplaced(cell: number): boolean;
+  /** Whether a record says all that the state of the counter does. */
+  isRecorded(cell: number): boolean;
+}
+
 /** About this much of a name fits into its record. */
 const SHORT_NAME_BYTES = 24;
 
 export class Ghosts {
   /** The length of the ghosts' long names, which are outside their records. */
   nameBytes = 0;
+  counters: CounterRecords | undefined;
+  /** Whether this process has seen the tombstone of a bounded counter that it could not drop. */
+  hasDeletedCounters = false;
   readonly #replica: ReplicaParts;
   /**
    * The ghosts form a FIFO queue: `#front` from the index `#next` on, then `#back`. The oldest are examined first,
@@ -81,6 +93,10 @@ export class Ghosts {
 
   get count(): number {
     return this.#front.length - this.#next + this.#back.length;
+  }
+
+  list(): number[] {
+    return this.#front.slice(this.#next).concat(this.#back);
   }
 
   /** Queues the cell if it has become a ghost. The cell must not be queued already, which the flag GHOST indicates. */
@@ -163,7 +179,12 @@ export class Ghosts {
     if (cells.hasFlag(cell, WATCHED)) return false;
     const head = cells.head(cell);
     // A cell without a state is kept only as the container of its children.
-    return head === NO_SLOT ? containers.size(cell) === 0 : this.#replica.type(cell).isGhost(slots, head);
+    if (head === NO_SLOT) return containers.size(cell) === 0;
+    const type = this.#replica.type(cell);
+    if (type.isRebalanced !== true || this.counters?.isTombstone(cell) !== true) return type.isGhost(slots, head);
+    const isReplaced = this.counters.isReplaced(cell);
+    this.hasDeletedCounters ||= !isReplaced;
+    return isReplaced;
   }
 
   /** Whether a snapshot, a backup or an unfinished frame refers to the cell by its number. */

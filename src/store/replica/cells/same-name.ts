@@ -75,3 +75,8 @@ export function hasExpired(replica: Replica, named: NamedCells, cell: number): b
   if (named.live.length > 0) return false;
   return replica.cells.hasFlag(cell, EXPIRED) || cellOfType(replica, named, expiry.tag) !== NO_CELL;
 }
+
+/** Whether a key exists. Unlike `shownKey`, it accepts any name, and does not notice a due expiry. */
+export function hasLiveKey({ cells }: Pick<Replica, 'cells'>, key: string): boolean {
+  return cells.cellsOfKey(key).some((cell) => cells.hasFlag(cell, LIVE) && cells.tag(cell) !== expiry.tag);
+}

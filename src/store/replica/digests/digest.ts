@@ -45,6 +45,9 @@ const pathAndState = new Writer();
  */
 export function cellDigest(replica: Replica, cell: number): MeasuredDigest {
   const type = replica.type(cell);
+  // Each replica drops such a tombstone at its own time.
+  if (type.isRebalanced === true && replica.ghosts.counters?.isRecorded(cell) === true)
+    return { high: 0, low: 0, bytes: 0 };
   // A type with evictable values has a second canonical encoding, `cache`, which omits them.
   return digestOf(replica, cell, type.cache ?? type);
 }

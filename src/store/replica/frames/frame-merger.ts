@@ -71,6 +71,8 @@ export class FrameMerger implements MergeTarget {
   /** Large frames that are applied but not yet merged. */
   overlay: Overlay | undefined;
   observer: MergeObserver | undefined;
+  /** Gets the bounded counters that a dropped tombstone may concern. `check` follows once the store can be used. */
+  counters: { note(cell: number): void; check(): void } | undefined;
   #lastOverlayId = 0;
   readonly #replica: ReplicaParts;
   /** The staging areas of large frames that are still arriving. Their cells must not be dropped. */
@@ -96,6 +98,7 @@ export class FrameMerger implements MergeTarget {
     const mergeable = withMergeableRows(this.#replica, frames);
     if (frames.length === 1) this.#applyOne(mergeable[0] as DecodedFrame);
     else this.#applyJointly(mergeable);
+    this.counters?.check();
   }
 
   /**
@@ -231,7 +234,9 @@ export class FrameMerger implements MergeTarget {
   advance(maxCells: number): void {
     if (this.overlay === undefined) return this.#cleanUpAbandoned(maxCells);
     this.overlay.advance(maxCells);
-    if (this.overlay.pending === 0) this.overlay = undefined;
+    if (this.overlay.pending > 0) return;
+    this.overlay = undefined;
+    this.counters?.check();
   }
 
   /** Merges the rest of all large frames. */
@@ -350,6 +355,7 @@ export class FrameMerger implements MergeTarget {
     beforeImages.save(cell);
     this.observer?.before(cell);
     cells.setHead(cell, slot);
+    if (this.#replica.type(cell).isRebalanced === true) this.counters?.note(cell);
     this.#noteMerged(cell, this.#replica.type(cell), slot, frame, isNewWrite);
     this.observer?.after(cell, context);
     beforeImages.mergedOverlay = undefined;
@@ -381,6 +387,7 @@ export class FrameMerger implements MergeTarget {
     slots.home = homeOf(cell);
     const type = this.#replica.type(cell);
     const head = cells.head(cell);
+    if (head === NO_SLOT && type.isRebalanced === true) this.counters?.note(cell);
     slots.mayDropSums = frame.removesOmitted;
     slots.floorOfOmitted = frame.removesOmitted ? frame.ghostFloor : undefined;
     const newHead = type.merge(slots, head, context, frame.slots, otherHead, frame.top);
@@ -426,6 +433,7 @@ export class FrameMerger implements MergeTarget {
     cells.records.packIfDue();
     const head = cells.head(cell);
     if (head === NO_SLOT) return;
+    if (this.#replica.type(cell).isRebalanced === true) this.counters?.note(cell);
     beforeImages.save(cell);
     slots.home = homeOf(cell);
     cells.setHead(cell, this.#replica.type(cell).forget(slots, head, ghostFloor));

@@ -43,6 +43,7 @@ function wouldLoseContent(replica: Replica, cell: number, floor: VersionVector):
   // The floor covers none of the cell's writes (dots). The slots of a row have only its last ones.
   if (!replica.rows.isFolded(cell) && !hasDotsWithin(slots, head, floor)) return false;
   const type = replica.type(cell);
+  if (type.isRebalanced === true && replica.ghosts.counters?.isRecorded(cell) === true) return false;
   // Each of these three properties means that a type has ghosts. Cells of other types are never dropped, so a correct
   // sender that has seen the cell cannot omit it. Count the omission as a loss.
   const canBecomeGhost = type.causal || type.cumulative === true || type.hasGhosts === true;

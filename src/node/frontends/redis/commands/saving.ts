@@ -1,4 +1,4 @@
-/** Commands about the disk. A node writes its journal all the time, so they only request an fsync and wait for it. */
+/** Commands about the disk. A node writes its journal all the time, so most only request an fsync and wait for it. */
 import { ON_DISK } from '../../../../protocol/request.js';
 import { atLeast, type Blocked, type Commands, type Context } from '../execution/command.js';
 import type { Keyspace } from '../keys/keyspace.js';
@@ -8,12 +8,21 @@ import { coverMovedWrites } from '../relay/session.js';
 
 const NO_DISK = 'the node keeps its data in memory only: start it with --data DIR';
 
+/** The servers at which BGREWRITEAOF is running. */
+const rewriting = new WeakSet<object>();
+
 export const SAVING: Commands = {
   bgsave: {
     arity: atLeast(1),
     isAdministrative: true,
     mergeNote: 'syncs the journal; `merganser backup` writes a file',
     run: bgsave,
+  },
+  bgrewriteaof: {
+    arity: 1,
+    isAdministrative: true,
+    mergeNote: 'begins `merganser compact`, at all members; the log has the result',
+    run: rewrite,
   },
   lastsave: {
     arity: 1,
@@ -43,6 +52,19 @@ function bgsave({ server, reply }: Context, request: Request): void {
     keyspace.service.durability.wait(ON_DISK, keyspace.store.dot, { becameDurable }, 0, 0);
   }
   reply.status('Background saving started');
+}
+
+function rewrite({ server, reply }: Context): void {
+  const { internalErrors, log, waits } = server.service;
+  if (rewriting.has(server)) throw new RedisError('ERR Background append only file rewriting already in progress');
+  rewriting.add(server);
+  void waits.erasure
+    .compact()
+    .then(({ waiting }) => log[waiting.length > 0 ? 'warn' : 'info']({ waiting }, 'compacted the data folders'))
+    .catch((error: unknown) => log.warn({ error: internalErrors.report(error).message }, 'could not compact'))
+    .finally(() => rewriting.delete(server));
+  const awaited = waits.erasure.obstacles().join(', ');
+  reply.status(`Background append only file rewriting started${awaited && `; deleted data waits for ${awaited}`}`);
 }
 
 /** WAITAOF NUMLOCAL NUMREPLICAS TIMEOUT */

@@ -63,7 +63,6 @@ export const SERVER: Commands = {
   module: withSubcommands(() => MODULE),
   ...SAVING,
   save: NO_FILES,
-  bgrewriteaof: NO_FILES,
   shutdown: refused('the signal SIGTERM stops a node'),
   sync: NO_REPLICAS,
   psync: NO_REPLICAS,

@@ -55,6 +55,8 @@ export class RecordCleanup {
   shortened: { readonly at: number; readonly ageMs: number } | undefined;
   /** The ids that this process has removed before the end of the retention. */
   forgottenEarly = 0;
+  /** The records that name a deleted key. They wait only until they have served, and not for their time. */
+  readonly unwanted: Set<IdRecord> = new Set();
   readonly #replica: Replica;
   readonly #records: Records;
   readonly #duplicates: Duplicates;
@@ -101,6 +103,7 @@ export class RecordCleanup {
       [this.#apartAt, this.#apartTime] = [monotonic, this.#now];
     const batches = Math.min(MAX_BATCHES, 1 + Math.floor((this.#records.writes - this.#writesAtLastRun) / BATCH));
     this.#writesAtLastRun = this.#records.writes;
+    const hasUnwanted = this.unwanted.size > 0 && this.#endUnwanted(stable);
     let hasMore = true;
     for (let batch = 0; batch < batches && hasMore; batch++) {
       hasMore = false;
@@ -108,7 +111,42 @@ export class RecordCleanup {
         if (this.#clean(queue, stable, monotonic) >= BATCH) hasMore = true;
       this.#duplicates.update();
     }
-    return hasMore || this.#enforceBudget(stable);
+    return hasMore || hasUnwanted || this.#enforceBudget(stable);
+  }
+
+  /**
+   * Keeps of such a record only what makes its write count once. All executions of the write have met by then, and no
+   * server is away that could bring another one. Returns whether more are ready.
+   */
+  #endUnwanted(stable: VersionVector): boolean {
+    if (this.#hasEvicted || this.#frontier.isStranded) return false;
+    const records = this.#records;
+    const receipts = new Map<RecordQueue, IdRecord[]>();
+    let weight = 0;
+    for (const record of this.unwanted) {
+      if (weight >= MAX_BATCHES * BATCH) break;
+      const { queue, subject, actor, dot } = record;
+      const { end } = KINDS[queue.kind];
+      if (records.named(record.name) !== record || (end !== 'shrunk' && end !== 'retained'))
+        this.unwanted.delete(record);
+      else if (stable.get(actor) >= dot && !this.#duplicates.isNeeded(record) && answersFor(this.#replica, queue)) {
+        this.unwanted.delete(record);
+        weight += weightOf(record);
+        if (queue.kind === 'receipt') receipts.set(queue, [...(receipts.get(queue) ?? []), record]);
+        else {
+          const content = records.contentOf(record);
+          records.delete(record);
+          if (queue.kind === 'repetition') records.write('repetition', subject, [], ...content.slice(1));
+        }
+      }
+    }
+    for (const some of receipts.values())
+      this.#shrink(
+        some.sort((a, b) => a.dot - b.dot),
+        /* isEarly */ false,
+      );
+    this.#duplicates.update();
+    return weight >= MAX_BATCHES * BATCH;
   }
 
   /** Returns the number of removed records, counting each receipt of a block. */
@@ -168,7 +206,8 @@ export class RecordCleanup {
   /** @param isEarly whether some server may lack them, so that their page must still meet its receipts */
   #shrink(receipts: readonly IdRecord[], isEarly: boolean): number {
     for (const receipt of receipts) {
-      assert(receipt.queue.node === this.#replica.node, 'only its own node shrinks a receipt');
+      const isOwn = receipt.queue.node === this.#replica.node;
+      assert(isOwn || !this.#hasEvicted, 'only its own node shrinks a receipt while a server may return');
       assert(!this.#duplicates.isNeeded(receipt), 'a duplicate never enters a page');
     }
     let [hashes, weight] = ['', 0];

@@ -1,0 +1,156 @@
+import { cp } from 'node:fs/promises';
+import { Readable } from 'node:stream';
+import { expect, it } from 'vitest';
+import { finish } from '../../../src/base/steps.js';
+import { SpilledBytes } from '../../../src/crdt/memory/spilled-bytes.js';
+import { startForTest } from '../../../src/node/create-node.js';
+import type { MerganserNode } from '../../../src/node/index.js';
+import { SYSTEM_CLOCK } from '../../../src/node/runtime/wall-clock.js';
+import { run } from '../../cli/run.js';
+import { RawClient } from '../frontends/redis/raw-client.js';
+import { aClient, aFolder, aNode, atTheEnd, urlOf } from '../nodes.js';
+import { aRegion } from '../partitions/region.js';
+import { ADDRESS, backupOf, countsAfter, countsOf, filesWith, placesOf, post, record } from './tenants.js';
+
+const TEXTS = [ADDRESS, 't/acme/'];
+const compact = (node: MerganserNode) => post(node, 'admin/compact', '{}');
+
+async function twoRegions() {
+  const folders = [await aFolder(), await aFolder()];
+  const us = await aNode({ region: 'us', node: 'us-1', data: folders[0] });
+  const startEu = async (data = folders[1]) => {
+    const node = await aNode({ region: 'eu', node: 'eu-1', data, join: [urlOf(us)] });
+    await node.ready();
+    return node;
+  };
+  return { folders, us, eu: await startEu(), startEu, db: await aClient(urlOf(us)) };
+}
+
+it('removes an erased tenant from the files of all members, and its ids still count once', async () => {
+  const { folders, us, eu, db } = await twoRegions();
+  await record(db, 't/acme/', 2, 'a');
+  await record(await aClient(urlOf(eu)), 't/acme/', 1, 'b');
+  await db.deletePrefix('t/acme/');
+  expect(await filesWith(folders, ...TEXTS)).not.toEqual([]);
+  expect(await run(['compact', '--at', urlOf(us)])).toMatchObject({ code: 0 });
+  expect(await filesWith(folders, ...TEXTS)).toEqual([]);
+  await record(db, 't/acme/', 1, 'b');
+  expect(await db.keys()).toEqual(['t/acme/doc']);
+  expect(await us.verify()).toMatchObject([{ state: 'equal' }]);
+});
+
+it('a backup lacks the keys that all members have deleted one by one, also in the records of another node', async () => {
+  const { us, eu, db } = await twoRegions();
+  await record(db, 't/acme/', 2, 'a');
+  await Promise.all((await db.keys()).map((key) => db.delete(key)));
+  await eu.settled();
+  expect(placesOf(await backupOf(eu), ...TEXTS)).toEqual([]);
+  expect(placesOf(await backupOf(us), ...TEXTS)).toEqual([]);
+});
+
+it('says what waits for a member that is down, which compacts when it returns', async () => {
+  const { folders, us, eu, startEu, db } = await twoRegions();
+  await db.register('t/acme/mail').set(ADDRESS, { durable: 1 });
+  await eu.close();
+  await expect.poll(() => us.parts.engine.replica.cluster.absent()).toEqual(['eu-1']);
+  await db.delete('t/acme/mail');
+  expect(await (await RawClient.open(urlOf(us))).call('BGREWRITEAOF')).toMatch(/started; deleted data waits for eu-1/);
+  const { code, out } = await run(['compact', '--at', urlOf(us)]);
+  expect([code, out]).toEqual([1, expect.stringMatching(/us-1: 1 traces .* wait for eu-1\n {2}eu-1: it has not/)]);
+  await startEu();
+  await expect.poll(() => filesWith([folders[1]], ...TEXTS)).toEqual([]);
+});
+
+it('says that a subscription holds the name of a deleted key', async () => {
+  const node = await aNode({ data: await aFolder() });
+  node.store.increment('t/acme/calls');
+  node.store.watch('counter', 't/acme/calls', () => undefined);
+  node.store.delete('t/acme/calls');
+  expect(await compact(node)).toEqual({ waiting: [expect.stringContaining('1 deleted keys stay for a subscription')] });
+});
+
+it('compacts by itself', async () => {
+  const data = await aFolder();
+  const timing = { clock: SYSTEM_CLOCK, downAfterMs: 60_000, compaction: { firstMs: 0, everyMs: 100, staggerMs: 0 } };
+  const node = await startForTest({ data, listen: '127.0.0.1:0' }, timing);
+  atTheEnd(() => node.close());
+  node.bootstrap();
+  const db = await aClient(urlOf(node));
+  await record(db, 't/acme/', 1, 'a');
+  await Promise.all((await db.keys()).map((key) => db.delete(key)));
+  await expect.poll(() => filesWith([data], ...TEXTS)).toEqual([]);
+});
+
+it('compacts every partition, and the objects', async () => {
+  const data = await aFolder();
+  const [node] = await aRegion(['a'], { data });
+  const db = await aClient(urlOf(node));
+  await record(db, 't/acme/', 1, 'a');
+  const { id } = await post(node, 'blobs', ADDRESS.repeat(50_000));
+  expect((await filesWith([data], ADDRESS)).join()).toContain('objects');
+  await fetch(`${urlOf(node)}/v1/blobs/${id}`, { method: 'DELETE' });
+  await db.deletePrefix('t/acme/');
+  expect(await compact(node)).toEqual({ waiting: [] });
+  expect(await filesWith([data], ...TEXTS)).toEqual([]);
+});
+
+it('a bounded counter without its name stays deleted against an old backup and an old disk, and can begin anew', async () => {
+  const { folders, us, eu, startEu, db } = await twoRegions();
+  for (const node of [us, eu])
+    for (const key of ['t/acme/a', 't/acme/b']) node.store.bounded(key, { min: 0 }).increment(50);
+  await Promise.all([us.settled(), eu.settled()]);
+  const [backup, oldDisk] = [await backupOf(us), await aFolder()];
+  await eu.close();
+  await cp(folders[1], oldDisk, { recursive: true });
+  const returned = await startEu();
+  await expect.poll(() => us.parts.engine.replica.cluster.absent()).toEqual([]);
+  await db.deletePrefix('t/acme/');
+  expect(await compact(us)).toEqual({ waiting: [] });
+  expect(await filesWith(folders, 't/acme/')).toEqual([]);
+  await us.restore(Readable.from(backup));
+  expect(us.store.keys()).toEqual([]);
+  await compact(us);
+  await returned.close();
+  // The old disk first runs alone, and takes a deposit into the deleted generation.
+  const alone = await aNode({ region: 'eu', node: 'eu-1', data: oldDisk, listen: undefined, join: [] });
+  alone.store.bounded('t/acme/a', { min: 0 }).increment(7);
+  await alone.join(urlOf(us));
+  await expect.poll(() => alone.store.keys()).toEqual([]);
+  await us.waitFor(alone.store.token(), { timeoutMs: 60_000 });
+  expect(us.store.keys()).toEqual([]);
+  us.store.bounded('t/acme/b', { min: 0 }).increment(3);
+  await expect.poll(() => alone.store.bounded('t/acme/b').value()).toBe(3);
+  await expect.poll(() => us.verify()).toMatchObject([{ state: 'equal' }]);
+});
+
+it('keeps the other tenants, also across a restart', async () => {
+  const data = await aFolder();
+  const node = await aNode({ data, node: 'us-1' });
+  const db = await aClient(urlOf(node));
+  for (const prefix of ['t/acme/', 't/other/']) await record(db, prefix, 2, 'a');
+  await db.deletePrefix('t/acme/');
+  await compact(node);
+  await Promise.all([db.close(), node.close()]);
+  const again = await aClient(urlOf(await aNode({ data, node: 'us-1' })));
+  await record(again, 't/acme/', 1, 'b');
+  expect([await countsOf(again, 't/acme/'), await countsOf(again, 't/other/')]).toEqual([1, 2].map(countsAfter));
+});
+
+it.each([undefined, 4096])('the scrub of a spill file leaves only the values in use (buffer: %s)', (bufferBytes) => {
+  const file = Buffer.alloc(16 << 20);
+  const write = (bytes: Uint8Array, at: number) => (file.set(bytes, at), true);
+  const spill = new SpilledBytes(
+    { write, read: (into, at) => into.set(file.subarray(at, at + into.length)) },
+    bufferBytes,
+  );
+  const add = (text: string) => [text, spill.add(Buffer.from(text.repeat(50)), 1)] as const;
+  for (const [, reference] of Array.from({ length: 5000 }, () => add(ADDRESS))) spill.release(reference);
+  const mixed = Array.from({ length: 4000 }, (_, i) => add(i % 2 === 0 ? ADDRESS : `kept value ${i}`));
+  for (const [text, reference] of mixed) if (text === ADDRESS) spill.release(reference);
+  expect([file.includes(ADDRESS), finish(spill.scrub())]).toEqual([true, true]);
+  // This writes the page that was still in memory.
+  for (let i = 0; i < 5000; i++) add('later value');
+  expect(file.includes(ADDRESS)).toBe(false);
+  for (const [text, reference] of mixed)
+    if (text !== ADDRESS) expect(Buffer.from(spill.read(reference)).toString()).toBe(text.repeat(50));
+});
