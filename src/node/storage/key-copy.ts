@@ -69,6 +69,7 @@ interface Current {
 /** Bounded counters wait for the rights of other nodes, until none has received any for RIGHTS_MS. */
 const RIGHTS_MS = 5000;
 const RETRY_MS = 50;
+const SHORT_KEY_ELEMENTS = 100;
 const END_OF_TRIAL = withoutStack(new Error('a dry run changes nothing'));
 
 export class KeyCopy {
@@ -329,6 +330,11 @@ export function asExported<T extends PlainKey>(plain: T): T {
 
 /** Unlike a version, it is equal for equal content from different writes. */
 export function* digestOfKey(store: Engine, key: string): Steps<string> {
+  const { cells, containers } = store.replica;
+  const isShort = (cell: number): boolean => containers.size(cell) <= SHORT_KEY_ELEMENTS;
+  // A snapshot would take ten times as long as such a key.
+  if (store.replica.overlay === undefined && store.type(key) !== 'doc' && cells.cellsOfKey(key).every(isShort))
+    return store.readWholeKey(key).reduce((digest, part) => nextDigest(digest, asExported(part)), '');
   const view = store.snapshotView();
   let digest = '';
   try {
