@@ -24,7 +24,7 @@ export function isWholePrefix(prefix: string): boolean {
 
 /** For a prefix whose keys are deleted or renamed. Errors: BAD_ARGUMENT. */
 export function checkWholePrefix(given: unknown): string {
-  const prefix = checkString('a prefix', given as string);
+  const prefix = checkString('a prefix', given);
   refusePattern(prefix);
   if (isWholePrefix(prefix) && !prefix.startsWith('\u0000')) return prefix;
   throw new MerganserError(

@@ -77,7 +77,7 @@ const PLANS: Readonly<Record<number, (operation: Operation, count: number, isLiv
     return { partitions: key === undefined ? all(count) : [partitionOfKey(key, count)] };
   },
   [Op.store.deletePrefix]: ({ value }, count) => ({
-    partitions: partitionsOfPrefix(String(((value as EncodedValue).decode() as PrefixDeletionRequest).prefix), count),
+    partitions: partitionsOfPrefix(((value as EncodedValue).decode() as PrefixDeletionRequest).prefix, count),
     merge: mergePrefixDeletions,
   }),
   [Op.store.snapshot]: (_, count) => ({

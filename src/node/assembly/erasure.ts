@@ -3,7 +3,26 @@ import { whenSettled } from '../cluster/settled.js';
 import type { Erasure } from '../service/erasure.js';
 import { Compaction, type CompactionOptions } from '../storage/compaction.js';
 import { deletePrefix } from '../storage/prefix-deletion.js';
-import type { NodeParts } from './node-parts.js';
+import type { Objects } from '../../objects/objects.js';
+import type { Engine } from '../../store/engine.js';
+import type { Driver } from '../cluster/driver.js';
+import type { Waits } from '../cluster/waits.js';
+import type { InternalErrors } from '../runtime/internal-errors.js';
+import type { StoredData } from '../storage/stored-data.js';
+import type { CopyHost, PartitionsPort } from './partition-ports.js';
+
+interface NodeParts {
+  readonly engine: Engine;
+  readonly driver: Driver;
+  readonly waits: Waits;
+  readonly internalErrors: InternalErrors;
+  readonly compaction: Compaction;
+  readonly dataFolder: StoredData | undefined;
+  readonly objects: Objects;
+  readonly role: { readonly hasObjectWork: boolean };
+  readonly host: CopyHost | undefined;
+  readonly partitions: PartitionsPort | undefined;
+}
 
 /** A deletion waits this long for a region that is linked, but slow. */
 const CATCH_UP_MS = 60_000;

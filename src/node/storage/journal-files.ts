@@ -267,7 +267,7 @@ export class JournalFiles {
     await disk.sync();
     assert(checkpoint.unsyncedBytes === 0, 'journals are deleted only after their successor is synced');
     const requests = this.#begunRequests.splice(0);
-    this.#removal = this.#remove(this.#current, this.#older).then(() => {
+    this.#removal = this.#remove(this.#current, this.#older).finally(() => {
       for (const answer of requests) answer(true);
     });
     this.#current = checkpoint;

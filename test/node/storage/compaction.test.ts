@@ -88,7 +88,7 @@ it('compacts every partition, and the objects', async () => {
   await record(db, 't/acme/', 1, 'a');
   const { id } = await post(node, 'blobs', ADDRESS.repeat(50_000));
   expect((await filesWith([data], ADDRESS)).join()).toContain('objects');
-  await fetch(`${urlOf(node)}/v1/blobs/${id}`, { method: 'DELETE' });
+  await fetch(`${urlOf(node)}/v1/blobs/${id as string}`, { method: 'DELETE' });
   await db.deletePrefix('t/acme/');
   expect(await compact(node)).toEqual({ waiting: [] });
   expect(await filesWith([data], ...TEXTS)).toEqual([]);
@@ -151,6 +151,6 @@ it.each([undefined, 4096])('the scrub of a spill file leaves only the values in 
   // This writes the page that was still in memory.
   for (let i = 0; i < 5000; i++) add('later value');
   expect(file.includes(ADDRESS)).toBe(false);
-  for (const [text, reference] of mixed)
-    if (text !== ADDRESS) expect(Buffer.from(spill.read(reference)).toString()).toBe(text.repeat(50));
+  for (const [text, reference] of mixed.filter(([one]) => one !== ADDRESS))
+    expect(Buffer.from(spill.read(reference)).toString()).toBe(text.repeat(50));
 });

@@ -8,7 +8,6 @@ import { aClient, aCluster, aFolder, aNode, urlOf } from '../nodes.js';
 import { aRegion } from '../partitions/region.js';
 import { backupOf, countsAfter, countsOf, exportOf, post, record } from './tenants.js';
 
-const NOTHING_SKIPPED = expect.not.objectContaining({ differing: expect.anything() });
 const MOVE = 'add&bounded&prefix=t/a/&to=t/b/';
 
 async function aTenant(events = 5) {
@@ -24,7 +23,7 @@ it.each(['at once', 'after its tombstones have gone'])('adds a deleted tenant to
   if (when !== 'at once') await post(node, 'admin/compact', '{}');
   await record(db, 't/a/', 1, 'new');
   for (const _ of ['first', 'repeated']) {
-    expect(await post(node, 'backup?add&bounded', backup)).toEqual(NOTHING_SKIPPED);
+    expect(await post(node, 'backup?add&bounded', backup)).not.toHaveProperty('differing');
     expect(await countsOf(db, 't/a/')).toEqual(countsAfter(6));
   }
   expect((await db.list<string>('t/a/list').values()).map((text) => text.slice(0, 3))).toEqual([
@@ -57,7 +56,7 @@ it('does not add what an undelete has written, but does after a second deletion'
   await db.deletePrefix('t/a/');
   expect(await post(node, 'backup?undelete', backup)).toMatchObject({ boundedKeys: ['t/a/bounded'] });
   await record(db, 't/a/', 1, 'new');
-  expect(await post(node, 'backup?add&bounded', backup)).toEqual(NOTHING_SKIPPED);
+  expect(await post(node, 'backup?add&bounded', backup)).not.toHaveProperty('differing');
   expect(await countsOf(db, 't/a/')).toEqual(countsAfter(6));
   await db.deletePrefix('t/a/');
   await record(db, 't/a/', 2, 'newer');
@@ -93,7 +92,7 @@ it.each([
   expect((await post(node, `${path}?${MOVE}&dry-run`, body)).addedKeys).toContain('t/b/counter');
   expect(await countsOf(db, 't/b/')).toEqual(countsAfter(1));
   for (const _ of ['first', 'repeated']) {
-    expect(await post(node, `${path}?${MOVE}`, body)).toEqual(NOTHING_SKIPPED);
+    expect(await post(node, `${path}?${MOVE}`, body)).not.toHaveProperty('differing');
     expect([await countsOf(db, 't/a/'), await countsOf(db, 't/b/')]).toEqual([countsAfter(5), countsAfter(6)]);
   }
 });

@@ -2,7 +2,6 @@
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { extent } from '../../../property-tests/runs.js';
 import type { Database } from '../../../src/client/index.js';
@@ -20,19 +19,15 @@ async function forGroups(work: (group: number) => Promise<unknown>): Promise<voi
     await Promise.all(Array.from({ length: Math.min(50, GROUPS - first) }, (_, i) => work(first + i)));
 }
 
-/** Counts events without a pause, in each of the keys that `keys` names. Returns a function that stops it. */
-function load(clients: readonly Database[], keys: () => readonly string[], counts: Map<string, number>) {
-  let isRunning = true;
+/** Counts one event after another at each client. Returns a function that stops that, and resolves with their number. */
+function load(clients: readonly Database[], key: string): () => Promise<number> {
+  const stopped = new AbortController();
+  let count = 0;
   const loops = clients.map(async (db) => {
-    while (isRunning) {
-      for (const key of keys()) {
-        await db.counter(key).increment(1, { id: crypto.randomUUID() });
-        counts.set(key, (counts.get(key) ?? 0) + 1);
-      }
-      await pause(5);
-    }
+    for (; !stopped.signal.aborted; count++)
+      await db.counter(key).increment(1, { id: crypto.randomUUID(), durable: 1 });
   });
-  return () => ((isRunning = false), Promise.all(loops));
+  return async () => (stopped.abort(), await Promise.all(loops), count);
 }
 
 it(
@@ -81,9 +76,7 @@ it(
     await forGroups((group) => record(clients[group % 3], `t/acme/${group}/`, 3, 'old'));
     await db.map('t/acme2/plan').assign({ seats: 5 });
     await db.counter('t/acme/live').increment(782);
-    const counts = new Map<string, number>();
-    let live: string[] = [];
-    const stopOthers = load(clients, () => ['t/other/calls'], counts);
+    const stopOthers = load(clients, 't/other/calls');
     await clients[0].settled(LONG);
     await succeed(0, 'backup', join(files, 'night'));
 
@@ -92,16 +85,14 @@ it(
     expect(await db.keys('t/acme/')).toEqual([]);
     await expectErased(ADDRESS, 't/acme/');
 
-    live = ['t/acme/live'];
-    let stop = load(clients, () => live, counts);
+    const stopOld = load(clients, 't/acme/live');
     await forGroups(async (group) => group % 10 === 0 && record(db, `t/acme/${group}/`, 1, 'new'));
     const isRestored = async () => (await db.counter('t/acme/0/counter').value()) > 1;
     await interrupt(1, isRestored, 'restore', join(files, 'night'), '--add', '--bounded', '--prefix', 't/acme/');
     await expectTenant('t/acme/', (group) => (group % 10 === 0 ? 4 : 3));
 
-    await stop();
-    live = ['t/newco/live'];
-    stop = load(clients, () => live, counts);
+    const before = await stopOld();
+    const stopNew = load(clients, 't/newco/live');
     await record(db, 't/newco/0/', 1, 'newer');
     await clients[0].settled(LONG);
     await succeed(0, 'export', join(files, 'keys'), '--prefix', 't/acme/');
@@ -121,11 +112,11 @@ it(
     await succeed(1, 'delete', '--prefix', 't/acme/', '--yes');
     await expectErased('t/acme/');
 
-    await Promise.all([stop(), stopOthers()]);
+    const [after, others] = await Promise.all([stopNew(), stopOthers()]);
     await db.settled(LONG);
     await expectTenant('t/newco/', (group) => 3 + Number(group % 10 === 0) + Number(group === 0));
-    expect(await db.counter('t/newco/live').value()).toBe(782 + counts.get('t/acme/live') + counts.get('t/newco/live'));
-    expect(await db.counter('t/other/calls').value()).toBe(counts.get('t/other/calls'));
+    expect(await db.counter('t/newco/live').value()).toBe(782 + before + after);
+    expect(await db.counter('t/other/calls').value()).toBe(others);
     expect(await db.keys('t/acme')).toEqual(['t/acme2/plan']);
   },
 );

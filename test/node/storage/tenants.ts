@@ -12,9 +12,9 @@ const KEEP = { bucket: 86_400_000, keep: 30 * 86_400_000 };
 
 interface Kind {
   /** Records `n` events. */
-  write(db: Database, key: string, n: number, name: string): unknown;
+  write: (db: Database, key: string, n: number, name: string) => unknown;
   /** The number of events, or of their different names. */
-  count(db: Database, key: string): Promise<number>;
+  count: (db: Database, key: string) => Promise<number>;
 }
 
 const times = (n: number, write: (i: number) => unknown) => Array.from({ length: n }, (_, i) => write(i));
@@ -78,7 +78,7 @@ export const AMOUNTS: Record<string, Kind> = {
   },
   doc: {
     write: (db, key, n) => db.doc(key).apply(textUpdate(ADDRESS.repeat(n))),
-    count: async (db, key) => ((await db.doc(key).json()) as { text: string }).text.length / ADDRESS.length,
+    count: async (db, key) => String((await db.doc(key).json()).text).length / ADDRESS.length,
   },
 };
 
@@ -91,7 +91,7 @@ export const VALUES: Record<string, Kind> = {
   flag: { write: (db, key) => db.flag(key).enable(), count: async (db, key) => Number(await db.flag(key).enabled()) },
   peak: {
     write: (db, key) => db.peak(key).report(1),
-    count: async (db, key) => (await db.peak(key).value()) as number,
+    count: (db, key) => db.peak(key).value(),
   },
   'calls:1': {
     write: (db, key) => db.map(key).assign({ from: ADDRESS }),
@@ -138,7 +138,7 @@ export function placesOf(bytes: Buffer, ...texts: readonly string[]): string[] {
   return places.map((at) => JSON.stringify(bytes.toString('latin1', Math.max(0, at - 30), at + 40)));
 }
 
-export async function post(node: MerganserNode, path: string, body: Buffer | string): Promise<any> {
+export async function post(node: MerganserNode, path: string, body: Buffer | string): Promise<Record<string, unknown>> {
   return (await fetch(`${urlOf(node)}/v1/${path}`, { method: 'POST', body })).json();
 }
 

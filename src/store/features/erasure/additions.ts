@@ -52,7 +52,7 @@ export class Additions {
     if (type === 'sorted') return this.#ofSorted(plain);
     if (type === 'register') return this.#isSum(this.#access.readableCell(register.tag, key)) ? 'unknown' : 'nothing';
     if (type === 'flag') return 'nothing';
-    if (type === 'peak') return (value as number) > (this.#handles.peak(key).value() as number) ? plain : 'nothing';
+    if (type === 'peak') return (value as number) > this.#handles.peak(key).value() ? plain : 'nothing';
     if (type === 'set') {
       const set = this.#handles.set(key);
       return withElements(
