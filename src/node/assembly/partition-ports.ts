@@ -22,6 +22,7 @@ import type { StatusSource } from './status-source.js';
 import type { KeyedWaitOptions, Verification, WaitOptions, Waits } from '../cluster/waits.js';
 import type { Decisions } from '../decisions/decisions.js';
 import type { Redo } from '../service/decided-writes.js';
+import type { CompactionResult } from '../storage/compaction.js';
 import type { Engine } from '../../store/engine.js';
 
 /** A store, with what decides its conditions. */
@@ -55,6 +56,7 @@ export interface WholeRegionPort extends Required<Pick<BackupSource, 'restore' |
   exportKeys(prefix: string): AsyncGenerator<Uint8Array, void, undefined>;
   exportSupplement(): AsyncGenerator<Uint8Array, void, undefined>;
   digest(): Promise<ExactDigest>;
+  compact(): Promise<CompactionResult>;
   verify(repair: boolean, options: WaitOptions): Promise<Verification[]>;
   backing<T>(collection: string): CollectionBacking<T>;
 }
