@@ -7,6 +7,7 @@ import { useClient, useLive } from '../ui/hooks.js';
 import { go, hrefOf, type Params } from '../ui/route.js';
 import { Pager, Problem } from '../ui/widgets.js';
 import { PAGE_ROWS } from './contents.js';
+import { DeletePrefix } from './delete-prefix.js';
 import { type Change, CHANGES } from './edits.js';
 import { readLine } from './key-values.js';
 import { KeyView } from './key-view.js';
@@ -88,6 +89,7 @@ function Keys({ prefix }: { readonly prefix: string }): ReactNode {
           onChange={({ target }) => search(target.value)}
         />
         <button onClick={() => go('board', { prefix })}>As a board</button>
+        <DeletePrefix prefix={prefix} />
         {permissions.allowsAny(['write']) && (
           <button className="primary" onClick={() => setCreating(true)}>
             New key
