@@ -19,7 +19,7 @@ async function measure(flags: readonly string[]): Promise<number[]> {
     name: `failover-${process.pid}`,
     regions: ['us', 'eu', 'ap'],
     oneWayMs: () => ONE_WAY_MS,
-    flags: ['--primary-region', 'us', '--failover-after', '10s', ...flags],
+    flags: ['--primary-region', 'us', ...flags],
     regionFlags: (region) => (region === 'us' ? ['--global-redis-port', `${port}`] : []),
     died: (reason) => console.error(reason),
   });

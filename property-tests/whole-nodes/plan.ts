@@ -26,7 +26,7 @@ export interface Plan extends Knobs {
   readonly hasDisks: boolean;
   readonly fsync: FsyncPolicy;
   readonly repairAfterMs: number;
-  /** 0 turns automatic failover off. */
+  /** 0 leaves the default. */
   readonly failoverAfterMs: number;
   readonly networkMs: number;
   readonly diskMs: number;

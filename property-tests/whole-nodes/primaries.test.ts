@@ -83,8 +83,17 @@ it('during a cut between regions, only the primary one grants, until a failover 
     expect([await incr(world, 'us-1'), await incr(world, 'eu-2')]).toEqual([2, 2]);
   }));
 
+it('of two regions, the primary one serves after a restart without the other', () =>
+  play({ regions: ['us', 'eu'], nodes: 2, hasDisks: true }, async (world) => {
+    expect(await incr(world, 'us-1')).toBe(1);
+    for (const process of world.running) world.kill(process, /* losesPower */ false);
+    world.start('us-1');
+    await world.loop.pass(15_000);
+    expect(await incr(world, 'us-1')).toBe(2);
+  }));
+
 describe('with automatic failover', () => {
-  const THREE = { regions: ['us', 'eu', 'ap'], nodes: 3, failoverAfterMs: 10_000 };
+  const THREE = { regions: ['us', 'eu', 'ap'], nodes: 3 };
 
   it.each([1, 2])('a majority takes the role from a region that has stopped by then: %i partitions', (partitions) =>
     play({ ...THREE, partitions }, async (world) => {
@@ -104,6 +113,26 @@ describe('with automatic failover', () => {
       expect([await incr(world, 'us-1'), primariesOf(world, 'us-1').status.primaryRegion]).toEqual([3, 'ap']);
     }),
   );
+
+  it("the role goes to the decider's region", () =>
+    play(THREE, async (world) => {
+      const process = world.processes.get('eu-2')!;
+      await world.loop.call(process, () => process.node!.transaction(() => undefined, { if: { case: '0' } }));
+      expect(process.node!.status().decisions.decider).toBe('eu-2');
+      world.kill(world.processes.get('us-1')!, /* losesPower */ true);
+      await world.loop.pass(12_000);
+      expect([await incr(world, 'ap-3'), primariesOf(world, 'ap-3').status.primaryRegion]).toEqual([1, 'eu']);
+    }));
+
+  it('the role and the decider move together when their region is lost', () =>
+    play(THREE, async (world) => {
+      const process = world.processes.get('us-1')!;
+      await world.loop.call(process, () => process.node!.transaction(() => undefined, { if: { case: '0' } }));
+      world.kill(process, /* losesPower */ true);
+      await world.loop.pass(12_000);
+      const { decisions, redis } = world.processes.get('eu-2')!.node!.status();
+      expect([await incr(world, 'eu-2'), decisions.decider, redis?.primaryRegion]).toEqual([1, 'ap-3', 'ap']);
+    }));
 
   it('two regions that restart empty during a cut still wait for a majority', () =>
     play(THREE, async (world) => {

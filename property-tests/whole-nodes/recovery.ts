@@ -64,8 +64,8 @@ function replaceLostPrimary(world: World): void {
     const { primaries } = process.node!.parts;
     const { name, pending } = primaries.region;
     const isGone = (who: string): boolean => !world.processes.has(who) && world.namesIn(who).length === 0;
-    const { failoverAfterMs, regions } = world.plan;
-    const hasLostMajority = failoverAfterMs > 0 && regions.filter(isGone).length > regions.length / 2;
+    const { regions } = world.plan;
+    const hasLostMajority = regions.length > 2 && regions.filter(isGone).length > regions.length / 2;
     if (!hasLostMajority && ![name!, ...(pending?.awaited ?? [])].some(isGone)) return;
     excuse(world, 'lost machine');
     world.say('FAILOVER');

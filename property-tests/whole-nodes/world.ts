@@ -177,7 +177,7 @@ export class World implements Environment {
 
   /** Whether the global port waits for a majority, for which three regions must have had members all the time. */
   get hasQuorum(): boolean {
-    return this.plan.failoverAfterMs > 0 && this.plan.regions.length > 2 && !this.hasLostRegion;
+    return this.plan.regions.length > 2 && !this.hasLostRegion;
   }
 
   namesIn(region: string): string[] {

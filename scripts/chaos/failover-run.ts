@@ -1,4 +1,4 @@
-/** Checks the row of `--failover-after` in the table of guarantees in docs/build/queues.md, with real processes. */
+/** Checks the row of a lost primary region in the table of guarantees in docs/build/queues.md, with real processes. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import type { PartitionChaosOptions } from './partition-nodes.js';

@@ -68,6 +68,8 @@ export class Decisions<Redo> {
   /** The last chosen board while a request has waited, and since when. */
   #chosen: { readonly board: string; readonly since: number } | undefined;
   #hasFinished = false;
+  /** Set while the cluster needs a decider outside this region. */
+  #lostRegion: string | undefined;
   /** The member table at the last step, if that has left nothing to do. */
   #idleAt: number | undefined;
 
@@ -118,6 +120,21 @@ export class Decisions<Redo> {
     return this.#requester.isBusy;
   }
 
+  /** Whether this process has the members from its data folder, or has once reached them all. */
+  get knowsCluster(): boolean {
+    return this.#host.hasOwnData || this.#electorate.mayVote;
+  }
+
+  /** Whether this node is elected, or needs no election. */
+  get isDecider(): boolean {
+    return !this.areNeeded || (this.#consensus.ownBoard !== undefined && this.#consensus.chosenSeq > 0);
+  }
+
+  /** Has a decider elected outside a region that is lost, although no write waits. Undefined ends that. */
+  electOutside(region: string | undefined): void {
+    this.#lostRegion = this.areNeeded ? region : undefined;
+  }
+
   /** Executes a write once the cluster has granted it. Errors: as `Requester.add`; that of a fenced store. */
   run<T>(write: DecidedWrite<Redo, T>): Promise<T | typeof TAKEN_OVER> {
     const { driver, engine } = this.#host;
@@ -153,7 +170,8 @@ export class Decisions<Redo> {
     const { hash } = replicator.membership.table;
     const [records, requester] = [this.#records, this.#requester];
     this.#electorate.update(now);
-    if (!requester.isBusy && (records.isEmpty || (this.#idleAt === hash && !records.hasChanged))) return;
+    const isNeeded = requester.isBusy || this.#lostRegion !== undefined;
+    if (!isNeeded && (records.isEmpty || (this.#idleAt === hash && !records.hasChanged))) return;
     if (engine.isFenced) return this.stop();
     // Half a frame could show a vote without the board that its voter had.
     if (!this.#hasJoined || engine.replica.overlay !== undefined)
@@ -164,8 +182,8 @@ export class Decisions<Redo> {
       );
     const { dot } = engine;
     const consensus = this.#consensus;
-    const obstacle = requester.isBusy ? this.#obstacle() : undefined;
-    if (requester.isBusy && obstacle === undefined) engine.withoutMemoryCheck(() => engine.gate.tryUse(DECISIONS));
+    const obstacle = isNeeded ? this.#obstacle() : undefined;
+    if (isNeeded && obstacle === undefined) engine.withoutMemoryCheck(() => engine.gate.tryUse(DECISIONS));
     this.#vote();
     const { chosenSeq, board } = consensus;
     requester.step(board?.entries.filter(({ since }) => since <= chosenSeq) ?? [], obstacle, now);
@@ -309,7 +327,7 @@ export class Decisions<Redo> {
     const requests = [...this.#records.requests];
     const isOpen = (id: string): boolean => states.get(id) === undefined || states.get(id) === 'granted';
     if (requests.some(([id, request]) => isOpen(id) && this.#deciding.stateOf(request) === 'running')) return 'awaited';
-    if (requests.length > 0) return 'leftover';
+    if (requests.length > 0 || this.#lostRegion !== undefined) return 'leftover';
     if (isNew) return undefined;
     const wanted = this.#electorate.wantedVoters(config, term?.node);
     return config.next === undefined && areSameVoters(config.voters, wanted) ? undefined : 'leftover';
@@ -325,7 +343,10 @@ export class Decisions<Redo> {
   #candidates(config: Config): string[] {
     const electorate = this.#electorate;
     const { table } = this.#host.replicator.membership;
-    const up = votersOf(config).filter((node) => electorate.isUp(node) && table.get(node)?.announced !== 'joining');
+    const up = votersOf(config).filter((node) => {
+      const row = table.get(node);
+      return electorate.isUp(node) && row?.announced !== 'joining' && row?.region !== this.#lostRegion;
+    });
     const serving = up.filter((node) => electorate.isServing(node));
     const regions = new Set([...this.#records.requests.values()].map(({ node }) => table.get(node)?.region));
     const isFar = (node: string): number => Number(!regions.has(table.get(node)?.region));
