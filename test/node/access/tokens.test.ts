@@ -70,7 +70,10 @@ describe('a client of a node with a secret', () => {
     await expect(db.delete('cart/1')).rejects.toMatchObject(NOT_ALLOWED('delete:cart/1'));
     await expect(db.map('cart/1').clear()).rejects.toMatchObject(NOT_ALLOWED('delete:cart/1'));
     await expect(db.expire('cart/1', 1)).rejects.toMatchObject(NOT_ALLOWED('delete:cart/1'));
-    await expect(db.register('cart/2').set(1, { ttl: 1 })).rejects.toMatchObject(NOT_ALLOWED('delete:cart/2'));
+    await expect(db.register('cart/2').set(1, { ttl: 1 })).rejects.toMatchObject({
+      code: 'NOT_ALLOWED',
+      message: expect.stringMatching(/^the token web lacks the permission delete:cart\/2, which a ttl needs; /),
+    });
     await expect(db.gauge('agents').add(1)).rejects.toMatchObject(NOT_ALLOWED('write:agents'));
     await expect(db.presence('room').join('me')).rejects.toMatchObject(NOT_ALLOWED('write:room'));
     for (const prefix of ['', 'car', 'secret'])
