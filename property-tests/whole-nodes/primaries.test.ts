@@ -61,6 +61,14 @@ describe('in a region', () => {
     }),
   );
 
+  it('a server that restarts empty serves the global port while another is down', () =>
+    play({ ...REGION, nodes: 3 }, async (world) => {
+      for (const name of ['us-2', 'us-3']) world.kill(world.processes.get(name)!, /* losesPower */ false);
+      world.start('us-2');
+      await world.loop.pass(15_000);
+      expect(await incr(world, 'us-2')).toBe(1);
+    }));
+
   it('both sides of a cut grant, and their writes merge', () =>
     play(REGION, async (world) => {
       world.network.cuts.add([['us-1'], ['us-2']]);
@@ -132,6 +140,15 @@ describe('with automatic failover', () => {
       await world.loop.pass(12_000);
       const { decisions, redis } = world.processes.get('eu-2')!.node!.status();
       expect([await incr(world, 'eu-2'), decisions.decider, redis?.primaryRegion]).toEqual([1, 'ap-3', 'ap']);
+    }));
+
+  it('the role moves although no decider can be elected', () =>
+    play(THREE, async (world) => {
+      await world.loop.pass(2_000);
+      for (const name of ['us-1', 'eu-2']) world.kill(world.processes.get(name)!, /* losesPower */ false);
+      world.start('eu-2');
+      await world.loop.pass(20_000);
+      expect(await incr(world, 'ap-3')).toBe(1);
     }));
 
   it('two regions that restart empty during a cut still wait for a majority', () =>

@@ -50,13 +50,13 @@ export class Deciding<Redo> implements DeciderHost<Redo> {
     );
   }
 
-  stateOf({ node, incarnation, isEnded }: Request<Redo>): ReturnType<DeciderHost<Redo>['stateOf']> {
+  stateOf({ node, incarnation, isEnded, isOrphan }: Request<Redo>): ReturnType<DeciderHost<Redo>['stateOf']> {
     const { electorate, engine, replicator } = this.#parts;
     const { actors, cluster, vv } = engine.replica;
     const { members, own, table } = replicator.membership;
     if (incarnation > actors.nodes.endedUpTo(node))
       return table.get(node)?.incarnation === incarnation && electorate.isUp(node) ? 'running' : 'lost';
-    if (isEnded === true || cluster.isFinal(node, incarnation)) return 'final';
+    if (isEnded === true || isOrphan === true || cluster.isFinal(node, incarnation)) return 'final';
     const successor = members.get(node);
     const hasReturned = successor?.wasConnected === true && successor.incarnation > incarnation;
     return node === own.node || (hasReturned && vv.covers(successor.brought)) ? 'replaced' : 'lost';
@@ -67,9 +67,9 @@ export class Deciding<Redo> implements DeciderHost<Redo> {
     const { engine, records } = this.#parts;
     const { actors, cluster } = engine.replica;
     for (const [id, request] of records.requests) {
-      const { node, incarnation, isEnded = false } = request;
-      if (isEnded || incarnation > actors.nodes.endedUpTo(node)) continue;
-      if (cluster.isFinal(node, incarnation)) records.writeRequest(id, { ...request, isEnded: true });
+      const { node, incarnation, isEnded = false, isOrphan = false } = request;
+      if (isEnded || isOrphan || incarnation > actors.nodes.endedUpTo(node)) continue;
+      if (cluster.isFinal(node, incarnation)) records.writeRequest(id, { ...request, isOrphan: true });
       else if (cluster.isLinkedToAll()) cluster.requestFinality();
     }
   }

@@ -120,14 +120,8 @@ export class Decisions<Redo> {
     return this.#requester.isBusy;
   }
 
-  /** Whether this process has the members from its data folder, or has once reached them all. */
-  get knowsCluster(): boolean {
-    return this.#host.hasOwnData || this.#electorate.mayVote;
-  }
-
-  /** Whether this node is elected, or needs no election. */
   get isDecider(): boolean {
-    return !this.areNeeded || (this.#consensus.ownBoard !== undefined && this.#consensus.chosenSeq > 0);
+    return this.#consensus.ownBoard !== undefined && this.#consensus.chosenSeq > 0;
   }
 
   /** Has a decider elected outside a region that is lost, although no write waits. Undefined ends that. */

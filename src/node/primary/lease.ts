@@ -7,7 +7,7 @@
  *   vote      a region's statement that it has had no contact for `afterMs`
  *
  * Linked nodes exchange reports with all of these, so they also travel between nodes without a link. Any two majorities
- * share a region, so two leases never overlap. Votes only say when to move the role; safety does not depend on them.
+ * share a region, so two leases never overlap. Votes only decide when to move the role; safety does not depend on them.
  * Any node speaks for its region, so a cut within a region can give both sides a majority.
  *
  * No clock is compared with another. A report states durations, and a time on the *receiver's* clock before which it
@@ -15,6 +15,7 @@
  *
  * Source: Gray and Cheriton, "Leases", SOSP 1989.
  */
+import { compareUtf16 } from '../../base/text-order.js';
 import type { LeaseReport } from './relay-message.js';
 
 /** The share of `afterMs` by which a lease ends before its promises. */
@@ -82,16 +83,21 @@ export class Lease {
     return now - Math.max(this.#contactAt, this.#listeningSince) >= (this.#view?.afterMs ?? Number.POSITIVE_INFINITY);
   }
 
+  /** Whether any report of the primary region has reached this node, directly or through others. */
+  hasHadContact(now: number): boolean {
+    return now - this.#contactAt < MAX_AGE_MS / 2;
+  }
+
   /** When the lease of the primary region ends. */
   endsAt(regions: readonly string[]): number {
     const ends = regions.map((region) => this.#promises.get(region) ?? -MAX_AGE_MS).sort((a, b) => b - a);
     return (ends[majorityOf(regions) - 1] ?? -MAX_AGE_MS) - MARGIN_SHARE * (this.#view?.afterMs ?? 0);
   }
 
-  /** Whether a majority of the regions votes, and this node agrees. */
-  hasMajorityLostPrimary(regions: readonly string[], now: number): boolean {
+  /** The regions that have lost the primary region, by name. Empty unless they are a majority, and this node agrees. */
+  voters(regions: readonly string[], now: number): string[] {
     const voters = regions.filter((region) => (this.#votes.get(region) ?? now) > now);
-    return this.#isSilent(now) && voters.length >= majorityOf(regions);
+    return this.#isSilent(now) && voters.length >= majorityOf(regions) ? voters.sort(compareUtf16) : [];
   }
 
   /** @param configuredMs this node's own setting; 0 if it has none */

@@ -32,6 +32,8 @@ export interface Request<Redo> {
   readonly client?: string;
   /** The origin will do no more. With `redo`, it has not made the write. */
   readonly isEnded?: true;
+  /** Another node has all that the ended origin has left. The origin may have answered a write that is lost. */
+  readonly isOrphan?: true;
 }
 
 export type Refusal = readonly [code: ErrorCode, message: string];

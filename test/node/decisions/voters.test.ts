@@ -99,6 +99,18 @@ it.each(['overwritten', 'deleted'])(
   },
 );
 
+it('a write is taken over although its node has restarted without it', async () => {
+  const cluster = await regions(ALL);
+  await claim(cluster.client('eu'), 'first');
+  cutAtGrant(() => cluster.cut('ap'));
+  await claim(cluster.client('ap'), 'a', 'ap');
+  await cluster.kill('ap');
+  cluster.heal();
+  await cluster.restart('ap');
+  expect(await outcomeOf(claim(cluster.client('eu'), 'a'))).toBe('VERSION_CHANGED');
+  expect(await cluster.client('eu').register('a').get()).toBe('ap');
+});
+
 it('a take whose node is lost keeps its counter from other takes until that node returns', async () => {
   const cluster = await regions(ALL);
   const [ap, eu] = [cluster.client('ap').counter('due'), cluster.client('eu').counter('due')];

@@ -257,7 +257,6 @@ describe('with failoverAfterMs', () => {
     const ap = await aGlobalServer('ap-1', eu, automatic);
     await vi.waitFor(() => expect([us, eu, ap].flatMap((node) => node.parts.primaries.problems())).toEqual([]));
     await vi.waitFor(() => expect(us.status().members).toHaveLength(3));
-    await vi.waitFor(() => expect([us, eu, ap].every((node) => node.parts.decisions.knowsCluster)).toBe(true));
     return { link, us, eu, ap };
   }
 

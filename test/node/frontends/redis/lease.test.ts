@@ -47,8 +47,7 @@ function simulate(seed: number, names: readonly string[]) {
       if (time < region.pausedUntil) continue;
       lease.update({ afterMs: AFTER_MS, primaryRegion: order.to, releasedBy: undefined, isServing: true }, now);
       // Orders without votes show that safety does not depend on them.
-      const decider = names.find((one) => one !== order.to);
-      if ((decider === name && lease.hasMajorityLostPrimary(names, now)) || (!isCalm && random.below(2000) === 0)) {
+      if (lease.voters(names, now)[0] === name || (!isCalm && random.below(2000) === 0)) {
         region.order = { at: time + i / 10, to: name };
         lease.update({ afterMs: AFTER_MS, primaryRegion: name, releasedBy: undefined, isServing: true }, now);
         seen.failovers++;
