@@ -174,7 +174,7 @@ function logOf(slots: Slots, slot: number): Uint8Array | undefined {
 }
 
 /** The bytes of a text or byte array, not copied; undefined for any other value. */
-function contentOf(slots: Slots, slot: number): Uint8Array | undefined {
+export function contentOf(slots: Slots, slot: number): Uint8Array | undefined {
   const r = readerOf(slots, slot);
   readHeader(r);
   const kind = r.byte();

@@ -50,7 +50,10 @@ export class SendStream implements EncoderState {
   readonly openedAt: number;
   /** Whether the peer has sent an ACK on this link. Until then, it may still ask to resume a bulk transfer. */
   hasAcked = false;
+  restoredBytes = 0;
   nackedAt: number = Number.NEGATIVE_INFINITY;
+  /** No patches are sent before this time. */
+  patchesFrom: number = Number.NEGATIVE_INFINITY;
   /** Decides which actors' changes are omitted, because the peer receives them from another node. */
   readonly lazyPush: LazyPush;
   /**

@@ -53,8 +53,8 @@ const FEED_START = 0;
  */
 const FRAME_FRACTION = 0.5;
 /**
- * After a NACK, values are sent whole for this long. A patch without its base delays all changes by a round trip, which
- * regions that keep writing the same keys would otherwise cause with every other frame.
+ * After two NACKs within this time, values are sent whole for as long. A patch without its base delays all changes by a
+ * round trip, which regions that keep writing the same keys would otherwise cause with every other frame.
  */
 const PATCH_PAUSE_MS = 10_000;
 
@@ -127,12 +127,14 @@ export class Sender {
     const applied = base.clone();
     applied.meet(link.admittedMember.acknowledged);
     const { protocol } = link;
-    const mayPatch = protocol >= VALUE_PATCHES && now >= stream.nackedAt + PATCH_PAUSE_MS;
-    const header = { epoch, seq, full, confirmedDefinitions, base, applied, protocol, mayPatch };
+    const mayPatch = protocol >= VALUE_PATCHES && now >= stream.patchesFrom;
+    const maxRestoredBytes = mayPatch ? this.#options.maxInFlightBytes : undefined;
+    const header = { epoch, seq, full, confirmedDefinitions, base, applied, protocol, maxRestoredBytes };
     const bytes = encodeShortFrame(this.#replica, stream, header, this.#options.maxInFlightBytes * FRAME_FRACTION);
     // The frame has few cells but exceeds the byte limit, so send it as a bulk transfer after all.
     if (bytes === undefined) return this.#bulk.begin(link, stream, now);
-    stream.noteSent(included, this.#replica.vv, bytes.length, now);
+    // The peer's work and memory follow the restored values, however short their patches are.
+    stream.noteSent(included, this.#replica.vv, bytes.length + stream.restoredBytes, now);
     this.#links.sendInFragments(link, bytes, epoch, stream.messageCount++);
   }
 
@@ -176,6 +178,7 @@ export class Sender {
     if (epoch < stream.epoch) return;
     this.#beginEpoch(link, stream, vv, epoch + 1, now);
     stream.lazyPush.includesAll = true;
+    if (now - stream.nackedAt < PATCH_PAUSE_MS) stream.patchesFrom = now + PATCH_PAUSE_MS;
     stream.nackedAt = now;
   }
 

@@ -122,7 +122,8 @@ export class CellEncoder {
       return true;
     }
     const mayPatch = this.mayPatch && since !== undefined && isLive && this.#defined.has(cell);
-    const patches = mayPatch ? patchesOf(this.#replica, cell, since) : undefined;
+    // Frames that are applied jointly are all decoded first, so a base must not come from one in flight.
+    const patches = mayPatch ? patchesOf(this.#replica, cell, this.applied) : undefined;
     if (patches !== undefined) {
       this.#writeHeader(cell, PATCHED);
       this.restoredBytes += writePatched(this.#replica, head, this.#w, this.applied, patches);

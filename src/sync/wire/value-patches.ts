@@ -38,8 +38,8 @@ interface Patch {
   readonly ranges: readonly ByteRange[];
 }
 
-/** The patches of a cell by slot; undefined if it has none. @param since what the peer has when it applies the frame */
-export function patchesOf(replica: Replica, cell: number, since: VersionVector): Map<number, Patch> | undefined {
+/** The patches of a cell by slot; undefined if it has none. @param applied the writes that the peer has applied */
+export function patchesOf(replica: Replica, cell: number, applied: VersionVector): Map<number, Patch> | undefined {
   const { cells, slots, stringEdits } = replica;
   if (cells.tag(cell) !== register.tag || (!slots.mayHaveTouches && stringEdits.isEmpty)) return undefined;
   if (cells.isChild(cell)) return undefined;
@@ -52,7 +52,7 @@ export function patchesOf(replica: Replica, cell: number, since: VersionVector):
     // The peer may well have evicted the entry of a cache. A run of increments has a number.
     if (isCached || extension?.run !== undefined) continue;
     const [actor, version] = [slots.actor(slot), valueDotOf(slots, slot)];
-    const seen = since.get(actor);
+    const seen = applied.get(actor);
     const changes = version <= seen ? { base: version, ranges: [] } : stringEdits.since(cell, actor, version, seen);
     if (changes !== undefined) (patches ??= new Map()).set(slot, { ...changes, version });
   }

@@ -28,9 +28,9 @@ function run({ store }, ...words) {
   ({ ...STRINGS, ...BITMAPS })[words[0]].run({ store, strings: new Strings(store), reply: IGNORED }, request);
 }
 
-function aCluster(count = 2, optionsOfEu = {}) {
+function aCluster(count = 2, options = {}) {
   const lab = new Lab();
-  const nodes = ['us', 'eu', 'ap'].slice(0, count).map((name) => lab.start(name, name === 'eu' ? optionsOfEu : {}));
+  const nodes = ['us', 'eu', 'ap'].slice(0, count).map((name) => lab.start(name, options[name]));
   for (const [i, node] of nodes.entries()) for (const other of nodes.slice(0, i)) lab.link(node, other);
   lab.run(2000);
   const messages = (kind) => lab.sent.filter(([first]) => first === kind);
@@ -71,11 +71,58 @@ it.each([
 });
 
 it('a node of protocol 8 gets whole values', () => {
-  const { nodes, bytesOf } = aCluster(2, { protocol: 8 });
+  const { nodes, bytesOf } = aCluster(2, { eu: { protocol: 8 } });
   bytesOf(() => nodes[0].store.register('k').set(LONG));
   expect(bytesOf(() => nodes[0].store.expire('k', '2h'))).toBeGreaterThan(8000);
   expect(bytesOf(() => run(nodes[0], 'append', 'k', 'x'))).toBeGreaterThan(8000);
   expect(stateOf(nodes[1])).toEqual(stateOf(nodes[0]));
+});
+
+it('a bitmap that another node has created gets patches from the second edit on', () => {
+  const { nodes, messages, bytesOf } = aCluster();
+  const [us, eu] = nodes;
+  bytesOf(() => us.store.register('k').set(LONG));
+  bytesOf(() => run(eu, 'setbit', 'k', 8, 1));
+  expect(bytesOf(() => run(eu, 'setbit', 'k', 800, 1))).toBeLessThan(1000);
+  expect([stateOf(us), messages(NACK)]).toEqual([stateOf(eu), []]);
+});
+
+it('no patch builds on a version that the peer has not acknowledged, or on an object', () => {
+  const { lab, nodes, messages, bytesOf } = aCluster();
+  const [us, eu] = nodes;
+  lab.hold(eu, us, true);
+  bytesOf(() => us.store.register('k').set({ text: LONG }));
+  expect(bytesOf(() => us.store.expire('k', '1h'))).toBeGreaterThan(8000);
+  lab.hold(eu, us, false);
+  lab.run(300);
+  bytesOf(() => run(us, 'append', 'k', 'x'));
+  expect([stateOf(eu), messages(NACK)]).toEqual([stateOf(us), []]);
+});
+
+it('patches count with their whole values towards the bytes in flight', () => {
+  const { lab, nodes, bytesOf } = aCluster(2, { us: { maxInFlightBytes: 40_000 } });
+  const [us, eu] = nodes;
+  bytesOf(() => us.store.register('k').set(LONG));
+  lab.hold(us, eu, true);
+  for (let i = 0; i < 10; i++) {
+    us.store.expire('k', 60_000 + i);
+    lab.run(20);
+  }
+  expect(lab.waiting(us, eu).filter(([kind]) => kind === FRAME)).toHaveLength(3);
+});
+
+it('one missing base does not end the patches, but two in a row do for a while', () => {
+  const { lab, nodes, bytesOf } = aCluster();
+  const [us, eu] = nodes;
+  const isPatched = () => bytesOf(() => run(us, 'append', 'k', 'x')) < 1000;
+  const isPatchedAfterRace = () => {
+    bytesOf(() => (eu.store.delete('k'), run(us, 'append', 'k', 'x')));
+    return isPatched();
+  };
+  bytesOf(() => us.store.register('k').set(LONG));
+  expect([isPatchedAfterRace(), isPatchedAfterRace()]).toEqual([true, false]);
+  lab.wait(10_000);
+  expect(isPatched()).toBe(true);
 });
 
 it('an object keeps its value when only its expiry travels', () => {
@@ -154,10 +201,13 @@ it.each(seeds(6))('three regions end as they do without patches (seed %i)', (see
           () => run(node, 'append', key, textOf(random, 9)),
           () => run(node, 'setrange', key, random.below(1600), 'é'),
           () => run(node, 'setbit', key, random.below(13_000), random.below(2)),
-          () => node.store.expire(key, 3_600_000 + random.below(1000)),
-          () => node.store.persist(key),
         ];
-        random.pick(node.store.type(key) ? [...edits, ...edits, set, () => node.store.delete(key)] : [set])();
+        const touches = [() => node.store.expire(key, 3_600_000 + random.below(1000)), () => node.store.persist(key)];
+        const removals = [set, () => node.store.delete(key)];
+        // A new expiry is cleaned up if a removal of its value arrives well before the edit that keeps the value. That
+        // depends on the timing, which a NACK changes.
+        const others = hasOneWriter ? [...touches, ...removals] : [touches, removals][round % 2];
+        random.pick(node.store.type(key) ? [...edits, ...others] : [set])();
       }
       lab.wait(11_000);
       const [first, ...others] = nodes.map((node) => [stateOf(node, 'k'), stateOf(node, 'l')]);
