@@ -39,6 +39,7 @@ it('a table with too many columns is refused at its header', async () => {
   const table = (columns) =>
     csvLine(Array.from({ length: columns }, (_, i) => (i ? `c${i}` : 'id'))) + csvLine(Array(columns).fill(1));
   expect(await recordsIn(table(2000))).toHaveLength(1);
+  expect(await recordsIn(table(2001).replace(/(,1)+\r/, `,1${','.repeat(1999)}\r`))).toHaveLength(1);
   await expect(recordsIn(table(2001))).rejects.toThrow(/^line 1: the header has more than 2000 columns/);
 });
 
@@ -66,7 +67,8 @@ describe('an envelope of more than 16 MB', () => {
   });
 
   it.each([
-    [`{"data":${LIST},"more":[{"id":"b"}]}`, {}, /several lists.*"data", "more"/],
+    [`{"data":${LIST},"more":[{"id":"b"}]}`, {}, /so far are those in "data", but the list "more" follows/],
+    [`{"days":{"mon":${LIST},"tue":{"a1":{"id":"b"}}}}`, { path: 'days.*' }, /a list must be an array/],
     [`{"id":1,"data":${LIST}}`, {}, /longer than 16 MB/],
     [`{"few":[{"id":1}],"text":"${'x'.repeat(18e6)}"}`, {}, /longer than 16 MB/],
     [`{"data":${LIST}}`, { path: 'calls' }, /no list of objects at "calls"; choose from "data"/],

@@ -28,9 +28,18 @@ export class ListFinder {
 
   /** Whether the last token belongs to an array that the path names. */
   isAt(path: string): boolean {
-    if (this.open === undefined || this.open.path === path) return this.open !== undefined;
-    const steps = path.split('.');
-    return steps.length === this.#keys.length && steps.every((step, i) => step === '*' || step === this.#keys[i]);
+    return this.open !== undefined && (this.open.path === path || this.#hasKeys(path));
+  }
+
+  /** Whether the next token, if it opens an object, is at the path. Such a list has ids as keys, and cannot be read in parts. */
+  isBeforeValueAt(path: string): boolean {
+    return this.#depthInArray === 0 && this.#keys.length > 0 && this.#hasKeys(path);
+  }
+
+  #hasKeys(path: string): boolean {
+    const [steps, keys] = [path.split('.'), this.#keys];
+    const isMatch = steps.length === keys.length && steps.every((step, i) => step === '*' || step === keys[i]);
+    return isMatch || keys.join('.') === path;
   }
 
   #takeOutsideArray(token: TokenType, value: unknown): void {

@@ -25,6 +25,7 @@ import { checkTypedNames, numberedIds, ID_REMEDY, ID_SEPARATOR, idNamesIn, listN
 type Parsed = Omit<FileRecord, 'id'>;
 
 const MAX_MEGABYTES = MAX_RECORD_CHARACTERS >> 20;
+const ONLY_ARRAYS = `In a file of more than ${MAX_MEGABYTES} MB, a list must be an array`;
 
 /** Keeps a number that JavaScript cannot hold, such as a 64-bit id, as text. */
 class ExactTokenizer extends Tokenizer {
@@ -80,6 +81,8 @@ export class JsonRecords implements RecordFormat {
       if (token === TokenType.LEFT_BRACE || token === TokenType.LEFT_BRACKET) this.#depth++;
       if (token === TokenType.RIGHT_BRACE || token === TokenType.RIGHT_BRACKET) this.#depth--;
       if (this.#depth > MAX_JSON_DEPTH) throw this.#error(TOO_DEEP);
+      if (path !== undefined && token === TokenType.LEFT_BRACE && this.#finder?.isBeforeValueAt(path) === true)
+        throw lineError(this.#line, `${describeValue(path)} has an object. ${ONLY_ARRAYS}; split the file`);
       this.#finder?.take(token, value);
       if (path !== undefined && this.#finder?.isAt(path) !== true) return void (this.#characters = 0);
       if (token === TokenType.LEFT_BRACE) this.#start ??= this.#line;
@@ -111,21 +114,19 @@ export class JsonRecords implements RecordFormat {
     for (const text of texts) this.#tokenize(text);
   }
 
-  /** Repeats the choice of the list, now that all lists are known. Errors: BAD_ARGUMENT. */
+  /** Refuses the file if `choose` would have, now that all lists are known. Errors: BAD_ARGUMENT. */
   #closeLongEnvelope(path: string, { lists }: ListFinder): void {
     if (this.#idOf === undefined && this.#parsed.length === 0) {
       const { message } = noListAt(path, lists);
-      throw new MerganserError(
-        'BAD_ARGUMENT',
-        `${message}. In a file of more than ${MAX_MEGABYTES} MB, a list must be an array`,
-      );
+      throw new MerganserError('BAD_ARGUMENT', `${message}. ${ONLY_ARRAYS}`);
     }
-    const chosen = this.#options.path ?? choose(lists).path;
-    if (chosen !== path)
-      throw new MerganserError(
-        'BAD_ARGUMENT',
-        `the file also has the list ${describeValue(chosen)}; choose one with --path`,
-      );
+    const list = lists.find((one) => one.path === path) as List;
+    const isRival = (other: List): boolean =>
+      other !== list && (other.isTopArray || !list.isTopArray || other.size > list.size);
+    const rival = this.#options.path === undefined ? lists.find(isRival) : undefined;
+    if (rival === undefined) return;
+    const cause = `the records so far are those in ${describeValue(path)}, but the list ${describeValue(rival.path)} follows`;
+    throw new MerganserError('BAD_ARGUMENT', `${cause}; choose one with --path, and for the latter a new collection`);
   }
 
   read(text: string, isLast: boolean): FileRecord[] {

@@ -43,13 +43,15 @@ export function findHeader(sample: string, options: RecordOptions, delimiters: r
     );
   const row = named?.row ?? likelyHeader(rows, length);
   if (row === undefined) throw lineError(1, 'the file is empty');
-  if (widthOf(row) > MAX_DOCUMENT_FIELDS)
+  const table = named?.table ?? best;
+  const below = table.rows.filter((other) => other.line > row.line && widthOf(other) > 0).slice(0, HEAD_ROWS - 2);
+  // Empty cells become no fields, so a wide table with few values in each row is fine.
+  const isTooWide = (one: Row): boolean => widthOf(one) > MAX_DOCUMENT_FIELDS;
+  if (isTooWide(row) && (below.length === 0 || below.some(isTooWide)))
     throw lineError(
       row.line,
       `the header has more than ${MAX_DOCUMENT_FIELDS} columns, the most fields of a document; remove some, or split the file`,
     );
-  const table = named?.table ?? best;
-  const below = table.rows.filter((other) => other.line > row.line && widthOf(other) > 0).slice(0, HEAD_ROWS - 2);
   // R's write.table gives its row names no cell in the header.
   const hasRowNames =
     below.length > 0 &&
