@@ -76,6 +76,36 @@ describe('a count', () => {
     expect([calls.count(query), reads.mock.calls.length]).toEqual([count, 0]);
   });
 
+  it('is right, and does not fail, while more keys are due than it can examine', () => {
+    const { clock, db } = aStore();
+    const calls = db.collection('calls', { indexes: ['state', 'lockedBy'] });
+    for (let i = 0; i < 12_000; i++) calls.set(`${i}`, { state: i < 10 ? 'up' : 'done', lockedBy: 'w1' });
+    for (let i = 0; i < 5000; i++) db.register(`other/${i}`).set(1, { ttl: 1000 });
+    calls.buildIndexes();
+    clock.now += 1000;
+    expect(calls.count({ state: { ne: 'done' } })).toBe(10);
+    for (let i = 0; i < 3; i++) db.map(`calls:${i}`).expire('lockedBy', 1000);
+    calls.count();
+    clock.now += 1000;
+    expect(calls.find({ lockedBy: 'w1', state: 'up' })).toHaveLength(7);
+    db.map('calls:3').expire('lockedBy', 1000);
+    clock.now += 1000;
+    expect([calls.count({ lockedBy: null }), calls.count({ lockedBy: 'w1' })]).toEqual([4, 11_996]);
+  });
+
+  it('can be followed, even if a search for its documents would be refused', async () => {
+    const node = await aNode();
+    const calls = node.store.collection('calls', { indexes: ['state'] });
+    for (let i = 0; i < 12_000; i++) calls.set(`${i}`, { state: i < 11_990 ? 'done' : 'up' });
+    const watch = await fetch(`${urlOf(node).replace('ws', 'http')}/v1/collections/calls?count&state:ne=done&watch`);
+    const events = watch.body.pipeThrough(new TextDecoderStream()).getReader();
+    const next = async () => /^data: (.*)/m.exec((await events.read()).value)?.[1] ?? next();
+    expect(await next()).toBe('10');
+    calls.update('11995', { state: 'done' });
+    expect(await next()).toBe('9');
+    await events.cancel();
+  });
+
   it('omits a document at the moment when it expires', () => {
     const { clock, db } = aStore();
     const calls = db.collection('calls', { indexes: ['state'] });

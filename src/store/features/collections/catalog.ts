@@ -359,8 +359,9 @@ export class Catalog {
   search(name: string, query: CheckedQuery): Search {
     this.#wasQueried = true;
     // A search skips expired documents, but trusts the index about the fields of the others.
-    if (this.#access.replica.expiryIndex.fields.wasUsed) this.removeExpired(Number.POSITIVE_INFINITY);
-    return new Search(this.documents, this, this.#listAndUpdate(name, query.mayScan), query);
+    const isStale = this.#access.replica.expiryIndex.fields.wasUsed && !this.removeExpired(Number.POSITIVE_INFINITY);
+    const collection = this.#listAndUpdate(name, query.mayScan);
+    return new Search(this.documents, this, collection, query, isStale ? 'stale' : 'current');
   }
 
   /** Whether a key or field may have expired that is not hidden yet, and so is still listed. */

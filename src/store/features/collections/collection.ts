@@ -520,6 +520,13 @@ export class Collection<T extends object = AnyDocument, Input = never> {
    * reacts to every change of the collection (`followsAll`), and a plain count is enough.
    */
   *#countAndTrack(query: CheckedQuery, follower: Follower): Steps<number> {
+    const plan = (): Search => this.#planSearch(query);
+    const unfindable = yield* this.#searchWhenIndexed(function* (): Steps<number | undefined> {
+      const planned = plan();
+      // Every result has more than -1 documents, so the follower reacts to every change.
+      return planned.isOnlyCountable ? yield* follower.track(() => planned.countInSteps(), -1) : undefined;
+    });
+    if (unfindable !== undefined) return unfindable;
     // A follower that follows all changes may have a large result. Count first, to avoid a useless search.
     if (follower.followsAll()) {
       const count = yield* this.#countWhenIndexed(query);

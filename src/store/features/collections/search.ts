@@ -35,7 +35,7 @@ import type { CheckedQuery, Filter } from './query.js';
 import { compareSortKeys, type Order, type SortKey } from './sort-order.js';
 import { canCount, IndexCount } from './index-count.js';
 import { choosePlan, estimateDocuments, type Lookup, type Plan } from './query-plan.js';
-import { type IndexedCollection, SkippedDocuments } from './skipped-documents.js';
+import { type IndexedCollection, MAX_SKIPPED, SkippedDocuments } from './skipped-documents.js';
 import type { ValueIndex, Visit } from './value-index.js';
 import { compareValues } from './value-order.js';
 
@@ -61,6 +61,9 @@ interface Indexer {
   removeExpired(maxKeys: number): boolean;
   readonly mayListExpired: boolean;
 }
+
+/** Indexes are *stale* while they may list documents under fields that have expired. Every condition is then tested. */
+type IndexUse = 'current' | 'stale' | 'none';
 
 /** How a query uses the indexes. */
 export interface Explanation {
@@ -110,6 +113,7 @@ export class Search {
   readonly #indexer: Indexer;
   readonly #collection: Searched;
   readonly #query: CheckedQuery;
+  readonly #indexUse: IndexUse;
   /**
    * The chosen `index` (undefined for a full scan), its `lookups`, and an optional `range` on the next index field.
    * `rest` has the remaining conditions. `isOrdered` means that each look-up yields its documents in the query's order.
@@ -132,14 +136,24 @@ export class Search {
   /** Whether `findInSteps` has reached the limit, so that it may have left out documents that match. */
   hasReachedLimit = false;
 
-  constructor(documents: Documents, indexer: Indexer, collection: Searched, query: CheckedQuery) {
+  constructor(
+    documents: Documents,
+    indexer: Indexer,
+    collection: Searched,
+    query: CheckedQuery,
+    indexUse: IndexUse = 'current',
+  ) {
     this.#documents = documents;
     this.#indexer = indexer;
     this.#collection = collection;
     this.#query = query;
-    this.#plan = choosePlan(collection.indexes, query);
+    this.#indexUse = indexUse;
+    this.#plan = choosePlan(indexUse === 'none' ? [] : collection.indexes, query);
     this.#skipped = new SkippedDocuments(collection, query, this.#plan);
-    this.#tests = this.#plan.rest.map((filter) => this.#testOf(filter));
+    this.#tests =
+      indexUse === 'current'
+        ? this.#plan.rest.map((filter) => this.#testOf(filter))
+        : query.filters.map((filter) => (document) => documents.fulfils(document, filter));
   }
 
   /** The documents in the order of the query. Errors: MISSING_INDEX. */
@@ -414,17 +428,35 @@ export class Search {
 
   /** Number of matching documents, without the limit. Errors: MISSING_INDEX. */
   count(): number {
+    const counter = this.#countOrSearch();
+    return typeof counter === 'number' ? counter : counter.#countByReading();
+  }
+
+  /** Whether an index can count the matches, although finding them would skip too many documents. */
+  get isOnlyCountable(): boolean {
+    const { index, rest } = this.#plan;
+    if (rest.length === 0 || !this.#collection.indexes.some((each) => canCount(each, this.#query.filters)))
+      return false;
+    return (index === undefined ? this.#collection.size : estimateDocuments(index, this.#plan)) > MAX_SKIPPED;
+  }
+
+  /** The number of matches if an index tells it, and otherwise the search that must read them. */
+  #countOrSearch(): number | Search {
+    // With a stale index, only a scan finds the documents that match because a field has expired.
+    if (this.#indexUse === 'stale') return this.#withNewPlan({ ...this.#query, mayScan: true }, 'none');
     const listed = this.#countListed();
-    if (listed !== undefined && !this.#indexer.mayListExpired) return listed;
-    const { index, lookups, rest } = this.#plan;
+    if (listed === undefined) return this;
+    if (!this.#indexer.mayListExpired) return listed;
     // Examining a key that may be due costs about as much as reading a document. With `rest`, more than `listed` are read.
-    const maxKeys = rest.length === 0 ? listed : Number.POSITIVE_INFINITY;
-    const exact = listed !== undefined && this.#indexer.removeExpired(maxKeys ?? 0) ? this.#countListed() : undefined;
-    if (exact !== undefined) return exact;
-    // Updating the indexes drops one if memory is full.
-    if (index !== undefined && !this.#collection.indexes.includes(index)) return this.#withNewPlan().count();
+    const maxKeys = this.#plan.rest.length === 0 ? listed : Number.POSITIVE_INFINITY;
+    const exact = this.#indexer.removeExpired(maxKeys) ? this.#countListed() : undefined;
+    // The count must not fail only while many keys are due. The plan is new, because a full memory can drop an index.
+    return exact ?? this.#withNewPlan({ ...this.#query, mayScan: true });
+  }
+
+  #countByReading(): number {
     let count = 0;
-    for (const lookup of lookups)
+    for (const lookup of this.#plan.lookups)
       this.#forEachMatch(lookup, () => {
         count++;
         return true;
@@ -450,16 +482,18 @@ export class Search {
     return undefined;
   }
 
-  #withNewPlan(): Search {
-    return new Search(this.#documents, this.#indexer, this.#collection, this.#query);
+  #withNewPlan(query: CheckedQuery = this.#query, indexUse: IndexUse = this.#indexUse): Search {
+    return new Search(this.#documents, this.#indexer, this.#collection, query, indexUse);
   }
 
   /** Like `count`, in steps. The query must have no order and no limit. */
   *countInSteps(): Steps<number> {
-    this.#readsLeft = FIRST_ATTEMPT_READS;
-    const count = this.count();
+    const counter = this.#countOrSearch();
+    if (typeof counter === 'number') return counter;
+    counter.#readsLeft = FIRST_ATTEMPT_READS;
+    const count = counter.#countByReading();
     // If the budget ran out, `count` is incomplete, so count again with pauses.
-    return this.#readsLeft >= 0 ? count : (yield* this.#findWithPauses()).length;
+    return counter.#readsLeft >= 0 ? count : (yield* counter.#findWithPauses()).length;
   }
 
   explain(): Explanation {
