@@ -518,8 +518,8 @@ export class Objects implements ObjectStore {
     throw new MerganserError('NOT_FOUND', `no upload of the present version of ${key} in ${bucket} has failed here`);
   }
 
-  /** Deletes the bytes of deleted objects now, also if a download still needs them. Cost: reads all records. */
-  deleteGarbage(): Promise<void> {
+  /** Deletes the bytes of deleted objects now, also if a download still needs them. Returns the slices that must wait. Cost: reads all records. */
+  deleteGarbage(): Promise<number> {
     return this.#garbage.deleteAbandoned((note) => this.#records.eachBlobThenAwaitWatcher(note));
   }
 

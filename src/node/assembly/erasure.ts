@@ -36,8 +36,8 @@ export function createCompaction(parts: NodeParts, routine: CompactionOptions['r
     onError: (error) => parts.internalErrors.reportTask(error),
     async rewriteFiles() {
       const left = (await parts.dataFolder?.rewrite()) ?? [];
-      if (parts.host === undefined) await parts.objects.deleteGarbage();
-      return left;
+      const slices = parts.host === undefined ? await parts.objects.deleteGarbage() : 0;
+      return slices === 0 ? left : [...left, `${slices} files belong to no known object, and go within an hour`];
     },
   });
 }

@@ -32,6 +32,7 @@ const ACTIONS: Readonly<Record<string, string>> = {
   'POST /v1/parts/export': 'export partition',
   'POST /v1/parts/supplement': 'export partition',
   'POST /v1/parts/import': 'import partition',
+  'POST /v1/parts/add': 'import partition',
   'POST /v1/parts/verify': 'verify partition',
   'POST /v1/admin/discard': 'discard-upload',
   'POST /v1/admin/invitations': 'invite',

@@ -24,10 +24,14 @@ export function checkCopyOptions({ add, replace, prefix, to }: CopyOptions): voi
   if (add === true && replace === true)
     throw new MerganserError('BAD_ARGUMENT', 'give either add or replace, not both');
   if (prefix !== undefined) refuseFinalStar(checkString('a prefix', prefix));
+  if (prefix !== undefined && (add === true || replace === true)) checkWholePrefix(prefix);
   if (to === undefined) return;
   if (prefix === undefined) throw new MerganserError('BAD_ARGUMENT', 'the option to needs the prefix that it replaces');
-  if (checkWholePrefix(prefix) === checkWholePrefix(to))
-    throw new MerganserError('BAD_ARGUMENT', 'the keys would keep their names; omit the option to');
+  if (checkWholePrefix(to).startsWith(checkWholePrefix(prefix)))
+    throw new MerganserError(
+      'BAD_ARGUMENT',
+      'the new prefix lies within the old one, and would be erased with it; choose another',
+    );
 }
 
 /** The options of a copy concern `undelete`. With `to` or `dryRun`, nothing is merged. */

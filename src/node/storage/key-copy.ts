@@ -6,8 +6,8 @@
  *   merge     each line is a transaction that adds to the key (store/features/erasure/additions.ts)
  *   compare   it stays as it is, and counts as skipped unless it equals the lines
  *
- * Invariant: the amounts of a line are added once. They are written with a mark (added-marks.ts), unless a later copy
- * could not add them anyway: that of an export under the same name cannot tell what a key has, and skips it.
+ * Invariant: the amounts of a line are added once, because they are written with a mark (added-marks.ts). Only a plain
+ * import saves that memory, unless it brings back keys of a deleted prefix, which a restore might then add again.
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -26,6 +26,7 @@ import type { PlainKey } from '../../store/data-types/formats/key-format.js';
 import type { Engine } from '../../store/engine.js';
 import { addedMarksOf, type Mark } from '../../store/features/erasure/added-marks.js';
 import { Additions, hasAmounts, insertIntoList } from '../../store/features/erasure/additions.js';
+import { testOfDeletedPrefixes } from '../../store/features/erasure/deleted-prefixes.js';
 import type { DeletedWrites, Fate } from '../../store/features/erasure/deleted-writes.js';
 import type { Access } from '../../store/writes/access.js';
 import { Turn } from '../../system/turn.js';
@@ -81,6 +82,7 @@ export class KeyCopy {
   readonly #report: Record<string, number | string[]> = {};
   readonly #lackingRights: Line[] = [];
   #current: Current | undefined;
+  #isUnderDeletedPrefix: ((key: string) => boolean) | undefined;
 
   constructor(store: Engine, options: KeyCopyOptions) {
     this.#store = store;
@@ -155,9 +157,11 @@ export class KeyCopy {
   *#begin({ key, type, from, expireAt }: Line): Steps<Current> {
     const [store, { add, replace, history }] = [this.#store, this.#options];
     const isShare = type !== 'bounded' && !isImportable(type);
-    yield* waitForOtherImports(this.#access, key);
-    const needsMark = !isShare && (from !== undefined || history !== undefined || add === true);
+    this.#isUnderDeletedPrefix ??= yield* testOfDeletedPrefixes(this.#access);
+    const isCopy = from !== undefined || history !== undefined || add === true;
+    const needsMark = !isShare && (isCopy || this.#isUnderDeletedPrefix(key));
     if (needsMark && this.#options.dryRun !== true) yield* store.removeBeforeCreation([key]) ?? [];
+    yield* waitForOtherImports(this.#access, key);
     const source = from === undefined ? key : checkString('from', from);
     const hasHistory = history !== undefined && store.type(key) === type;
     const known = hasHistory ? yield* history.ofKey(type, key) : undefined;
@@ -184,7 +188,11 @@ export class KeyCopy {
       isNew,
       mark: fate === 'kept' ? undefined : mark,
       needsMark,
-      additions: new Additions(this.#access, fateOf),
+      additions: new Additions(
+        this.#access,
+        fateOf,
+        way === 'merge' && type === 'sorted' && addedMarksOf(this.#access).hasOther(key, source),
+      ),
       lines: 0,
       digest: '',
       elements: 0,
@@ -226,7 +234,7 @@ export class KeyCopy {
         write();
         if (isFirst && expireAt !== undefined) store.expireAt(key, expireAt);
         else if (isFirst) this.#keepPermanent(plain);
-        if (isMarked) addedMarksOf(this.#access).set(key, source, [lines, digest], isFirst);
+        if (isMarked) addedMarksOf(this.#access).set(key, source, [lines, digest]);
         if (this.#options.dryRun === true) throw END_OF_TRIAL;
       });
     } catch (error) {
@@ -247,9 +255,11 @@ export class KeyCopy {
     const { key, type, way, isNew, source, lines, digest } = current;
     const { dryRun = false } = this.#options;
     if (way === 'expired') this.#counts.expired++;
-    else if (way === 'compare') {
+    // A key that an earlier copy has written may have been deleted by mistake, or emptied on purpose.
+    else if (way === 'compare' || (way === 'merge' && isNew && !current.hasWritten)) {
       this.#counts.existing++;
-      if ((yield* digestOfKey(this.#store, key)) === digest) return;
+      // Equal amounts from another key are no sign that they were added.
+      if ((source === key || !current.hasAmounts) && (yield* digestOfKey(this.#store, key)) === digest) return;
       this.#note('differing', key);
       this.#options.onSkipped?.(key);
     } else if (way === 'merge') {
@@ -258,8 +268,10 @@ export class KeyCopy {
     } else if (dryRun && isImportable(type)) {
       if (isNew) this.#list('added', key);
       else this.#note('replaced', key);
-    } else if (current.hasAmounts && this.#store.type(key) === type)
-      addedMarksOf(this.#access).set(key, source, [lines, digest], /* isFirst */ true);
+    } else if (current.hasAmounts && this.#store.type(key) === type) {
+      addedMarksOf(this.#access).forgetSources(key);
+      addedMarksOf(this.#access).set(key, source, [lines, digest]);
+    }
   }
 
   #noteWritten({ key, isNew }: Current): void {
@@ -280,10 +292,11 @@ export class KeyCopy {
     [current.lines, current.digest] = [1, nextDigest('', line)];
     if (expireAt !== undefined && checkExpiryTime(expireAt) <= store.commands.nowForWrite())
       return void this.#counts.expired++;
-    if (!isNew && replace !== true) {
+    if ((!isNew || mark !== undefined) && replace !== true) {
       const addition = current.way === 'merge' && mark === undefined ? current.additions.of(line) : 'unknown';
-      if (mark?.[1] === current.digest || (addition === 'nothing' && add === true)) return void this.#counts.existing++;
-      if (typeof addition === 'string') return yield* this.#end({ ...current, way: 'compare' });
+      if ((!isNew && mark?.[1] === current.digest) || (addition === 'nothing' && add === true))
+        return void this.#counts.existing++;
+      if (typeof addition === 'string') return yield* this.#end({ ...current, way: 'compare', hasAmounts: true });
     }
     const isBounded = store.type(key) === 'bounded';
     if (replace === true && isBounded && store.bounded(key).value() === line.value) return void this.#counts.existing++;

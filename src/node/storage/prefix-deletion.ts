@@ -3,11 +3,14 @@
  * concurrent write survives, and an interrupted call can be repeated.
  */
 import { MerganserError } from '../../base/error.js';
-import type { Steps } from '../../base/steps.js';
+import { ITEMS_PER_STEP, LATER, type Steps } from '../../base/steps.js';
+import { utf8 } from '../../base/text.js';
+import { bounded } from '../../crdt/bounded/bounded.js';
 import type { BackedCollections } from '../../objects/documents/backed-collections.js';
 import type { PrefixDeletionAnswer, PrefixDeletionRequest } from '../../protocol/prefix-deletion.js';
 import { accessOf } from '../../store/api/store.js';
 import type { Engine } from '../../store/engine.js';
+import { addedMarksOf } from '../../store/features/erasure/added-marks.js';
 import { noteDeletedPrefix } from '../../store/features/erasure/deleted-prefixes.js';
 import { inParallel } from '../../system/in-parallel.js';
 import { Turn } from '../../system/turn.js';
@@ -38,8 +41,8 @@ export async function deletePrefix(
   if (!deletion.isAtLimit && parts.collections !== undefined) await deletion.deleteStored(parts.collections);
   const more = deletion.isAtLimit;
   if (!more && !request.dryRun) {
-    if (deletion.counts.deleted > 0 || request.limit !== undefined)
-      noteDeletedPrefix(accessOf(store), request.prefix, seen);
+    await new Turn().run(deletion.deleteUnusedCounters());
+    noteDeletedPrefix(accessOf(store), request.prefix, seen);
     parts.complete();
   }
   return { ...deletion.counts, more, unreachable };
@@ -90,6 +93,21 @@ class Deletion {
     }
   }
 
+  /** A refused debit leaves the bounds of a counter behind, although no key exists. */
+  *deleteUnusedCounters(): Steps<void> {
+    const store = this.#store;
+    const { cells, ghosts } = store.replica;
+    const prefix = utf8(this.#request.prefix);
+    if (!ghosts.hasUnusedCounters || store.replica.cluster.absent().length > 0) return;
+    for (let cell = 1; cell < cells.end; cell++) {
+      if (cell % ITEMS_PER_STEP === 0) yield;
+      while (store.replica.overlay !== undefined) yield LATER;
+      cells.records.packIfDue();
+      if (!cells.exists(cell) || cells.tag(cell) !== bounded.tag || !cells.keyStartsWith(cell, prefix)) continue;
+      if (store.type(cells.name(cell)) === undefined) store.delete(cells.name(cell));
+    }
+  }
+
   *#deleteAll(keys: readonly string[]): Steps<void> {
     for (const key of keys) {
       if (this.#store.type(key) === undefined) continue;
@@ -112,6 +130,7 @@ class Deletion {
         throw error;
       }
     }
+    addedMarksOf(accessOf(store)).forgetSources(key);
     return store.type(key) === 'gauge' ? 'shared' : 'deleted';
   }
 }

@@ -76,23 +76,30 @@ export class Garbage {
     this.#inherited.clear();
   }
 
-  /** Deletes the blobs that had a record, and have none now. Calls must not overlap. */
-  async deleteAbandoned(search: Search): Promise<void> {
+  /**
+   * Deletes the blobs that had a record, and have none now. Returns the number of other slices without a record, which
+   * may yet get one. Calls must not overlap.
+   */
+  async deleteAbandoned(search: Search): Promise<number> {
     const turn = new Turn();
     for (const name of this.#slices.names()) {
-      if (this.#slices.hadRecord(name)) this.#abandoned.set(blobIdOf(name), true);
+      this.#abandoned.set(blobIdOf(name), true);
       if (turn.isOver) await turn.next();
     }
-    if (this.#abandoned.isEmpty) return;
+    if (this.#abandoned.isEmpty) return 0;
+    let left = 0;
     try {
       await search(({ id }) => this.noteUse(id));
       for (const name of this.#slices.names()) {
         if (turn.isOver) await turn.next();
-        if (this.#abandoned.has(blobIdOf(name)) && !this.#arriving.has(blobIdOf(name))) await this.#slices.delete(name);
+        if (!this.#abandoned.has(blobIdOf(name)) || this.#arriving.has(blobIdOf(name))) continue;
+        if (this.#slices.hadRecord(name)) await this.#slices.delete(name);
+        else left++;
       }
     } finally {
       this.#abandoned.clear();
     }
+    return left;
   }
 
   /** Deletes blobs at once. */

@@ -48,6 +48,7 @@ export const RESERVED = {
 
   // Deleted keys, by hashes of their names.
   deletedCounter: { prefix: 'deleted counter/', split: 'partitions', backup: 'merged', export: 'omitted' },
+  addedFromOthers: { prefix: 'added from/', split: 'partitions', backup: 'merged', export: 'omitted' },
   deletedPrefix: { prefix: 'deleted prefix/', split: 'all', backup: 'merged', export: 'omitted' },
   compaction: { prefix: 'compaction/', split: 'all', backup: 'merged', export: 'omitted' },
 

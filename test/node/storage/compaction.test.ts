@@ -69,6 +69,17 @@ it('says that a subscription holds the name of a deleted key', async () => {
   expect(await compact(node)).toEqual({ waiting: [expect.stringContaining('1 deleted keys stay for a subscription')] });
 });
 
+it('erases the name of a refused debit, and the former members of a key that a late write has created again', async () => {
+  const { folders, us, db } = await twoRegions();
+  for (const key of ['t/acme/credit', 't/other/credit'])
+    await expect(db.bounded(key, { min: 0, initial: 10 }).decrement(11, { timeoutMs: 200 })).rejects.toThrow('11');
+  await db.set('t/acme/users').add(ADDRESS, { id: 'a' });
+  await db.deletePrefix('t/acme/');
+  us.store.set('t/acme/users').add('late');
+  expect(await compact(us)).toEqual({ waiting: [] });
+  expect(await filesWith(folders, ADDRESS, 't/acme/credit')).toEqual([]);
+});
+
 it('compacts by itself', async () => {
   const data = await aFolder();
   const timing = { clock: SYSTEM_CLOCK, downAfterMs: 60_000, compaction: { firstMs: 0, everyMs: 100, staggerMs: 0 } };

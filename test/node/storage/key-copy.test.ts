@@ -168,3 +168,46 @@ it('reports the refusal of a large upload as that refusal', async () => {
     expect((await run(['import', file, '--at', urlOf(closed)])).err).toContain('NOT_AUTHENTICATED');
   }
 });
+
+it('a repeated move adds nothing to a key that was emptied meanwhile, unless its prefix was deleted', async () => {
+  const node = await aNode();
+  const [db, calls] = [await aClient(urlOf(node)), node.store.counter('t/b/calls')];
+  node.store.increment('t/a/calls', 1426);
+  const lines = await exportOf(node, 't/a/');
+  await post(node, `import?${MOVE}`, lines);
+  calls.reset();
+  expect(await post(node, `import?${MOVE}`, lines)).toMatchObject({ differingKeys: ['t/b/calls'] });
+  calls.increment();
+  await post(node, `import?${MOVE}`, lines);
+  expect(calls.value()).toBe(1);
+  calls.reset();
+  await db.deletePrefix('t/b/');
+  await post(node, `import?${MOVE}`, lines);
+  expect(calls.value()).toBe(1426);
+});
+
+it('skips what it could take for added: a late event that equals the moved one, and a score that a copy has set', async () => {
+  const node = await aNode();
+  const move = async (from: string) => post(node, `import?add&prefix=${from}&to=t/b/`, await exportOf(node, from));
+  node.store.increment('t/a/calls');
+  for (const key of ['t/a/ranks', 't/c/ranks']) node.store.sorted(key).increment('ann', 2);
+  await move('t/a/');
+  await (await aClient(urlOf(node))).deletePrefix('t/a/');
+  node.store.increment('t/a/calls');
+  expect(await move('t/a/')).toMatchObject({ differingKeys: ['t/b/calls'] });
+  expect(await move('t/c/')).toMatchObject({ differingKeys: ['t/b/ranks'] });
+});
+
+it('does not add what a plain import has brought back to a deleted prefix', async () => {
+  const { node, db, backup } = await aTenant();
+  const lines = await exportOf(node, 't/a/');
+  await db.deletePrefix('t/a/');
+  await post(node, 'import?bounded', lines);
+  await post(node, 'backup?add&bounded', backup);
+  expect(await countsOf(db, 't/a/')).toEqual(countsAfter(5));
+});
+
+it.each(['replace&prefix=t/a', 'add&prefix=t/a', 'prefix=t/a/&to=t/a/eu/'])('refuses %s', async (query) => {
+  const node = await aNode();
+  expect(await post(node, `backup?${query}`, await backupOf(node))).toMatchObject({ code: 'BAD_ARGUMENT' });
+});

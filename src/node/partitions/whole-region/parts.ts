@@ -30,12 +30,12 @@ export type Download = AsyncGenerator<Uint8Array, void, undefined>;
 
 type Task =
   | { readonly action: 'reserve' | 'backup' | 'digest' | 'compact' }
-  // Release 0.9 would ignore the options `dryRun`, `add` and `replace` of `restore`, but refuses `copy`.
+  // Release 0.9 would ignore the newer options of `restore` and `import`, but refuses `copy` and `add`.
   | ({ readonly action: 'restore' | 'copy' } & Omit<RestoreRequest, 'unsigned'>)
   | { readonly action: 'export'; readonly prefix: string }
   | { readonly action: 'supplement' }
   | { readonly action: 'verify'; readonly repair: boolean; readonly timeoutMs?: number | undefined }
-  | ({ readonly action: 'import' } & ImportOptions)
+  | ({ readonly action: 'import' | 'add' } & ImportOptions)
   | ({ readonly action: 'backing' } & BackingRequest);
 
 export class Parts {
@@ -120,7 +120,7 @@ export class Parts {
 
 async function execute({ handlers, node, parts }: Copy, task: Task, body: Bytes): Promise<object> {
   if (task.action === 'restore' || task.action === 'copy') return handlers.restore(body, { ...task, unsigned: false });
-  if (task.action === 'import') return handlers.importKeys(body, task);
+  if (task.action === 'import' || task.action === 'add') return handlers.importKeys(body, task);
   if (task.action === 'compact') return parts.compaction.compact();
   if (task.action === 'digest') return handlers.digest();
   if (task.action === 'verify')

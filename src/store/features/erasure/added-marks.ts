@@ -1,6 +1,10 @@
 /**
  * Remembers what restores and imports have added to a key, so that none adds it again. A *mark* is written in the
- * transaction of its amounts, and lasts as long as that life of the key.
+ * transaction of its amounts. How long it lasts depends on their source:
+ *
+ *   the same key   as long as that life of the key, since a later deletion removes what the copy has brought back
+ *   another key    until a prefix of the key is deleted, since a `take` or a worker may empty the key meanwhile. It
+ *                  outlasts the key, so its name is a hash
  *
  * Cost: a reserved register for each such key with amounts. Once there is one, a look-up for each key that this node
  * creates or deletes.
@@ -13,12 +17,16 @@ import { RESERVED, reservedKey } from '../../replica/reserved-names.js';
 import type { Access } from '../../writes/access.js';
 import { mayWriteInBackground } from '../../writes/background-writes.js';
 import { printableHashOf } from '../../writes/id-hash.js';
+import { actorNamed, nameOfActor } from '../ids/repairs/executions.js';
+import { wasDeletedWithPrefix } from './deleted-prefixes.js';
 
 /** How many lines of a source were added, and a digest of them. */
 export type Mark = readonly [lines: number, digest: string];
-type Stored = Readonly<Record<string, Mark>>;
+/** With the write that has made it. */
+type MovedMark = readonly [...Mark, actor: string, dot: number];
 
-const PREFIX = reservedKey(RESERVED.added);
+const OWN = reservedKey(RESERVED.added);
+const MOVED = reservedKey(RESERVED.addedFromOthers);
 const MARKS = new WeakMap<Access, AddedMarks>();
 
 export function addedMarksOf(access: Access): AddedMarks {
@@ -29,33 +37,51 @@ class AddedMarks {
   readonly #access: Access;
   /** The keys whose marks belong to an earlier life, and have yet to be removed. */
   readonly #ended = new Set<string>();
+  #hasMoved = false;
 
   constructor(access: Access) {
     this.#access = access;
     MARKS.set(access, this);
     const { cells, onReservedChange } = access.replica;
-    const prefix = utf8(PREFIX);
-    const noteReserved = (cell: number): void => {
-      if (!cells.keyStartsWith(cell, prefix)) return;
-      access.onNewLife = (key) => this.#noteNewLife(key);
-      onReservedChange.delete(noteReserved);
-    };
-    onReservedChange.add(noteReserved);
+    const [own, moved] = [utf8(OWN), utf8(MOVED)];
+    onReservedChange.add((cell) => {
+      this.#hasMoved ||= cells.keyStartsWith(cell, moved);
+      if (access.onNewLife === undefined && cells.keyStartsWith(cell, own))
+        access.onNewLife = (key) => this.#noteNewLife(key);
+    });
   }
 
   /** @param source the name that the key has in its backup or export */
   get(key: string, source: string): Mark | undefined {
-    return this.#all(key)[printableHashOf(source)];
+    if (source === key)
+      return this.#ended.has(key) || this.#access.typeOf(key) === undefined ? undefined : this.#own(key).get();
+    const mark = this.#movedInto(key)[printableHashOf(source)];
+    // A source that was erased since then may have got new amounts that look the same, so no digest may match.
+    return mark && [mark[0], this.#wasErasedAfter(source, mark) ? '' : mark[1]];
   }
 
-  /** @param isFirst whether the transaction has created the key */
-  set(key: string, source: string, mark: Mark, isFirst: boolean): void {
-    const others = isFirst ? {} : this.#all(key);
-    if (this.#ended.delete(key)) this.#access.guard.onRollback(() => this.#ended.add(key));
-    this.#registerOf(key).set({ ...others, [printableHashOf(source)]: mark });
+  /** Whether a copy from another source has written to the key. */
+  hasOther(key: string, source: string): boolean {
+    const others = Object.keys(this.#movedInto(key)).filter((hash) => hash !== printableHashOf(source));
+    return others.length > 0 || (source !== key && this.get(key, key) !== undefined);
   }
 
-  /** Has the marks of a key removed that another release, or an expiry, has ended. */
+  set(key: string, source: string, mark: Mark): void {
+    const { guard, replica } = this.#access;
+    if (source === key) {
+      if (this.#ended.delete(key)) guard.onRollback(() => this.#ended.add(key));
+      return this.#own(key).set(mark);
+    }
+    const moved: MovedMark = [...mark, nameOfActor(replica, replica.self), replica.vv.get(replica.self)];
+    this.#moved(key).set({ ...this.#movedInto(key), [printableHashOf(source)]: moved });
+  }
+
+  /** Call it when a key is erased or replaced. */
+  forgetSources(key: string): void {
+    if (this.#hasMoved) this.#moved(key).delete();
+  }
+
+  /** Has the mark of a key removed that another release, or an expiry, has ended. */
   noteMissing(key: string): void {
     this.#ended.add(key);
   }
@@ -63,23 +89,34 @@ class AddedMarks {
   /** The background work. */
   run(): void {
     if (this.#ended.size === 0 || !mayWriteInBackground(this.#access.replica, this.#access, 'joined')) return;
-    for (const key of this.#ended) this.#registerOf(key).delete();
+    for (const key of this.#ended) this.#own(key).delete();
     this.#ended.clear();
   }
 
   #noteNewLife(key: string): void {
     // A mark that arrives later belongs to the life that a concurrent copy has added to.
-    if (this.#ended.has(key) || this.#access.replica.cells.findKey(register.tag, PREFIX + key) === NO_CELL) return;
+    if (this.#ended.has(key) || this.#access.replica.cells.findKey(register.tag, OWN + key) === NO_CELL) return;
     this.#ended.add(key);
     this.#access.guard.onRollback(() => this.#ended.delete(key));
   }
 
-  #all(key: string): Stored {
-    if (this.#ended.has(key) || this.#access.typeOf(key) === undefined) return {};
-    return Object.assign({}, ...this.#registerOf(key).values()) as Stored;
+  /** By the hash of their source. A key that was empty when its prefix was deleted still has its former marks. */
+  #movedInto(key: string): Readonly<Record<string, MovedMark>> {
+    const versions = this.#moved(key).values();
+    const marks = versions.flatMap((version) => Object.entries(version));
+    return Object.fromEntries(marks.filter(([, mark]) => !this.#wasErasedAfter(key, mark)));
   }
 
-  #registerOf(key: string): Register<Stored> {
-    return new Register(this.#access, PREFIX + key);
+  #wasErasedAfter(key: string, [, , name, dot]: MovedMark): boolean {
+    const actor = actorNamed(this.#access.replica, name);
+    return actor !== undefined && wasDeletedWithPrefix(this.#access, key, actor, dot);
+  }
+
+  #own(key: string): Register<Mark> {
+    return new Register(this.#access, OWN + key);
+  }
+
+  #moved(key: string): Register<Readonly<Record<string, MovedMark>>> {
+    return new Register(this.#access, MOVED + printableHashOf(key));
   }
 }

@@ -35,11 +35,16 @@ export class Additions {
   readonly #access: Access;
   readonly #handles: HandleSource;
   readonly #fateOf: (element?: string) => Fate;
+  readonly #fateOfSetScores: Fate;
   /** The consumer groups that the stream had before. They keep their positions. */
   #ownGroups: readonly string[] | undefined;
 
-  /** @param fateOf whether the key, or one of its elements, still has the amounts of the lines */
-  constructor(access: Access, fateOf: (element?: string) => Fate) {
+  /**
+   * @param fateOf whether the key, or one of its elements, still has the amounts of the lines
+   * @param hasCopiedScores whether another copy has set scores, which may stand for sums
+   */
+  constructor(access: Access, fateOf: (element?: string) => Fate, hasCopiedScores: boolean) {
+    this.#fateOfSetScores = hasCopiedScores ? 'unknown' : 'kept';
     this.#access = access;
     this.#handles = new HandleSource(access);
     this.#fateOf = fateOf;
@@ -102,7 +107,8 @@ export class Additions {
     for (const pair of pairsIn<string, unknown>(plain.value)) {
       const [member] = pair;
       let fate: Fate = 'deleted';
-      if (sorted.has(member)) fate = this.#hasSetScore(plain.key, member) ? 'kept' : this.#fateOf(member);
+      if (sorted.has(member))
+        fate = this.#hasSetScore(plain.key, member) ? this.#fateOfSetScores : this.#fateOf(member);
       if (fate === 'unknown') return fate;
       if (fate === 'deleted') added.push(pair);
     }

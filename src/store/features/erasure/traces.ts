@@ -4,6 +4,7 @@
  * those that would take long, and ignores later deletions, so that a wait for it ends under load too.
  */
 import { LATER, type Steps } from '../../../base/steps.js';
+import { bounded } from '../../../crdt/bounded/bounded.js';
 import { NO_SLOT } from '../../../crdt/memory/slots.js';
 import { hasDotsBeyond } from '../../../crdt/merge/chain.js';
 import type { VersionVector } from '../../../crdt/version-vector.js';
@@ -13,6 +14,7 @@ import { RESERVED, RESERVED_NAMES, reservedKey, rowOfReserved } from '../../repl
 import type { Access } from '../../writes/access.js';
 import type { WriteIds } from '../ids/write-ids.js';
 import { addedMarksOf } from './added-marks.js';
+import { testOfDeletedPrefixes } from './deleted-prefixes.js';
 
 const PARTS_OF_KEYS = RESERVED_NAMES.filter(({ split }) => split === 'key');
 const CELLS_PER_STEP = 500;
@@ -60,7 +62,9 @@ export class Traces {
       if (cell >= cells.end || !cells.exists(cell)) continue;
       if (isThorough || !scansAll || cells.hasFlag(cell, GHOST) || rights.deleted.isTombstone(cell)) this.#note(cell);
     }
-    this.#records = yield* this.#ids.endRecordsOfDeletedKeys();
+    // A late write may have created an erased key again, while records still name its former elements.
+    const isErased = yield* testOfDeletedPrefixes(this.#access);
+    this.#records = yield* this.#ids.endRecordsNaming((key) => !hasLiveKey(replica, key) || isErased(key));
     yield* this.update();
   }
 
@@ -120,7 +124,9 @@ export class Traces {
     const remains = names
       .flatMap((name) => cells.cellsOfKey(name))
       .filter((cell) => cells.head(cell) !== NO_SLOT || containers.size(cell) > 0);
-    if (remains.length === 0) return 'gone';
+    // The bounds that a refused debit has left are not deleted.
+    const isUnused = (cell: number): boolean => cells.tag(cell) === bounded.tag && !rights.deleted.isTombstone(cell);
+    if (remains.length === 0 || remains.some(isUnused)) return 'gone';
     const isLive = (name: string): boolean => cells.cellsOfKey(name).some((cell) => cells.hasFlag(cell, LIVE));
     if (isLive(reservedKey(RESERVED.added, key))) addedMarksOf(this.#access).noteMissing(key);
     const isInUse = (cell: number): boolean =>
@@ -128,7 +134,8 @@ export class Traces {
     if (remains.some(isInUse) || isLive(reservedKey(RESERVED.sums, key))) return 'held';
     const tombstone = remains.find((cell) => rights.deleted.isTombstone(cell));
     if (tombstone === undefined) return 'going';
+    if (!rights.deleted.replace(tombstone)) return 'held';
     this.#hasCounters = true;
-    return rights.deleted.replace(tombstone) ? 'going' : 'held';
+    return 'going';
   }
 }

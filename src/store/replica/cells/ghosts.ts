@@ -77,6 +77,8 @@ export class Ghosts {
   counters: CounterRecords | undefined;
   /** Whether this process has seen the tombstone of a bounded counter that it could not drop. */
   hasDeletedCounters = false;
+  /** Whether it has seen one with bounds but no operations, as a refused debit leaves it. */
+  hasUnusedCounters = false;
   readonly #replica: ReplicaParts;
   /**
    * The ghosts form a FIFO queue: `#front` from the index `#next` on, then `#back`. The oldest are examined first,
@@ -181,7 +183,11 @@ export class Ghosts {
     // A cell without a state is kept only as the container of its children.
     if (head === NO_SLOT) return containers.size(cell) === 0;
     const type = this.#replica.type(cell);
-    if (type.isRebalanced !== true || this.counters?.isTombstone(cell) !== true) return type.isGhost(slots, head);
+    if (type.isRebalanced !== true) return type.isGhost(slots, head);
+    if (this.counters?.isTombstone(cell) !== true) {
+      this.hasUnusedCounters = true;
+      return false;
+    }
     const isReplaced = this.counters.isReplaced(cell);
     this.hasDeletedCounters ||= !isReplaced;
     return isReplaced;
