@@ -1,8 +1,9 @@
 /** An edit changes only what the person changed, and only if it is still as they saw it. */
 import { Redis } from 'ioredis';
 import { expect, it } from 'vitest';
+import { aToken, SECRET, administer } from '../node/access/credentials.js';
 import { run } from '../cli/run.js';
-import { aFolder, atTheEnd } from '../node/nodes.js';
+import { aClient, aFolder, atTheEnd } from '../node/nodes.js';
 import { aBuiltNode, aProcess, sharedBrowser } from './console.js';
 
 const open = sharedBrowser();
@@ -220,6 +221,81 @@ it('a new field gets the type of its column, also in a new document', async () =
   for (const key of ['t:2', 't:3'])
     expect(['tags', 'calls'].map((field) => store.map(key).type(field))).toEqual(['set', 'counter']);
   expect(store.map('t:2').value()).toEqual({ name: 'second', tags: ['blue'], calls: 7 });
+});
+
+it('an edit of a counter field adds the difference, also beside the same edit in another region', async () => {
+  const [us, eu] = [await aBuiltNode(), await aBuiltNode({ region: 'eu' })];
+  // Both begin with the same write, and meet only after their edits.
+  us.store.map('m').increment('calls', 100);
+  const file = `${await aFolder()}/backup`;
+  expect((await run(['backup', file, '--at', us.url])).code).toBe(0);
+  expect((await run(['restore', file, '--at', eu.url])).code).toBe(0);
+  for (const { url } of [us, eu]) {
+    const tab = await open(`${url}/#/data?key=m`);
+    await tab.edit('calls');
+    await tab.fill('Value', '90');
+    await tab.save();
+  }
+  const { store } = await aBuiltNode({ region: 'ap', join: [us.url, eu.url] });
+  await expect.poll(() => store.map('m').get('calls')).toBe(80);
+});
+
+it('a document keeps or gets its expiry if only counters are filled', async () => {
+  const { url, store } = await aBuiltNode();
+  store.collection('t', { ttl: '2h' });
+  store.map('t:1').increment('calls', 3);
+  store.collection('t').set('2', { name: 'second' }, { ttl: '1h' });
+  const tab = await open(`${url}/#/collections?name=t`);
+  await tab.edit('second');
+  await tab.page.getByLabel('kind of name').selectOption('absent');
+  await tab.fill('calls', '7');
+  await tab.save();
+  await tab.click('New document');
+  await tab.fill('Document id', '3');
+  await tab.fill('calls', '1');
+  await tab.save();
+  expect(['t:2', 't:3'].map((key) => Math.ceil(store.ttl(key) / 3_600_000))).toEqual([1, 2]);
+});
+
+it('a register that never expires does not get the default expiry of its prefix', async () => {
+  const { url } = await aProcess('--ttl', 'session:=30m');
+  const db = await aClient(url);
+  await db.register('session:a').set('old', { ttl: Infinity });
+  const tab = await open(`${url}/#/data?key=session:a`);
+  await tab.click('Edit');
+  await tab.fill('Value', 'new');
+  await tab.save();
+  expect([await db.register('session:a').get(), await db.ttl('session:a')]).toEqual(['new', Infinity]);
+});
+
+it('a deletion notices a change on another page, and an expiry notices another expiry', async () => {
+  const { url, store } = await aBuiltNode();
+  for (let i = 0; i < 60; i++) store.list('l').append(i);
+  store.expire('l', '1h');
+  const tab = await open(`${url}/#/data?key=l`);
+  await tab.click('Delete key');
+  store.list('l').append('new');
+  await tab.click('Delete');
+  await tab.sees('changed meanwhile');
+  await tab.click('Cancel');
+  await tab.click('Expire');
+  store.persist('l');
+  await tab.fill('Expires in', '5min');
+  await tab.click('Save');
+  await tab.sees('changed meanwhile');
+  expect([store.list('l').size(), store.ttl('l')]).toEqual([61, Infinity]);
+});
+
+it('the draft of a board is hidden from a later token that may not read the board', async () => {
+  const node = await aBuiltNode({ secret: SECRET });
+  node.store.register('boards/b').set(boardOf('secret'));
+  const tab = await open(node.url + EDITOR);
+  await tab.signIn(await aToken(node, 'a', ['admin']));
+  await tab.fill('Key of the board', 'boards/c');
+  await administer(node, '/v1/admin/tokens/revoke', { name: 'a' });
+  await tab.signIn(await aToken(node, 'b', ['read,write:other/*']));
+  await tab.sees('lacks the permission read:boards/b');
+  expect(await tab.page.getByLabel('Board as JSON').count()).toBe(0);
 });
 
 it('each type of key can be changed and deleted, and each kind of row removed', async () => {

@@ -85,6 +85,31 @@ it('a misspelt collection, prefix or field gives no data, but an empty selection
   await expect.poll(tab.tile('few')).toMatch('No data✕ below 1');
 });
 
+it('a misspelt condition gives no data in a large collection, and a remark keeps the tick', async () => {
+  const [alert, period] = [{ above: 5 }, { time: 'at', span: '1h' }];
+  const tiles = [
+    { label: 'where', total: { collection: 'calls', where: { stat: 'lost' }, ...period }, alert },
+    { label: 'remark', total: { collection: 'local', time: 'at', span: '30d' }, alert },
+  ];
+  const { tab } = await aWall(tiles, (store) => {
+    const calls = store.collection('calls', { indexes: ['at'] });
+    for (let i = 0; i < 3000; i++) calls.set(`${i}`, { state: 'lost', at: Date.now() - 86_400_000 });
+    store.collection('local').set('1', { at: new Date(Date.now() - 86_400_000).toISOString().slice(0, 19) });
+  });
+  await expect.poll(tab.tile('where')).toMatch(/No data[^✓]*$/);
+  await expect.poll(tab.tile('remark')).toMatch(/1✓ on target.*without an offset/);
+});
+
+it('a wall takes no verdict from another node than that of its figures', async () => {
+  const { tab } = await aWall(CALLS.tiles, (store) => store.collection('calls').set('1', { n: 1 }));
+  await expect.poll(tab.tile('Calls')).toMatch('1✓ on target');
+  const other = await aBuiltNode({ node: 'other' });
+  await tab.page.route('**/console/cluster', async (route) =>
+    route.fulfill({ json: await (await fetch(`${other.url}/console/cluster`)).json() }),
+  );
+  await expect.poll(tab.tile('Calls')).toMatch('1? may be incomplete');
+});
+
 it('a figure is not rounded to its threshold', async () => {
   const tiles = [
     { key: 'level', unit: 'percent', warn: { below: 80 } },

@@ -22,6 +22,23 @@ it('a node of the own region is missed while it hangs, but not after an orderly 
   expect(await coverageAt(node)()).toEqual(COMPLETE);
 });
 
+it('a member without a link counts once a peer has relayed its progress', async () => {
+  const hub = await aNode({ region: 'ap' });
+  const join = [urlOf(hub)];
+  const node = await aNode({ region: 'us', join, advertise: [] });
+  await aNode({ region: 'eu', join, listen: undefined });
+  await expect
+    .poll(() =>
+      node
+        .status()
+        .peers.map(({ state }) => state)
+        .toSorted(),
+    )
+    .toEqual(['live', 'remote']);
+  expect(await coverageAt(node)()).toEqual({ ...COMPLETE, missing: ['eu'] });
+  await expect.poll(coverageAt(node)).toEqual(COMPLETE);
+});
+
 it('a node without data that cannot reach its cluster does not know what it lacks', async () => {
   const listen = `127.0.0.1:${await freePort(new Set())}`;
   const node = await aNode({ region: 'us', join: [listen] });

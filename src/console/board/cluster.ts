@@ -3,15 +3,20 @@ import { useEffect, useState, useSyncExternalStore } from 'react';
 import type { Coverage } from '../../sync/replication/coverage.js';
 import { send } from '../request.js';
 
+interface Verdict {
+  readonly node: string;
+  readonly coverage: Coverage | undefined;
+  /** When the node was asked, by `performance.now`. */
+  readonly askedAt: number;
+}
+
 /** The clock and the members stay while the node is away. */
 interface Cluster {
   readonly members?: readonly string[];
   /** How far the node's clock is ahead of the screen's. */
   readonly aheadMs?: number;
-  /** Undefined unless the node has just told it. */
-  readonly coverage?: Coverage | undefined;
-  /** When the node was asked, by `performance.now`. */
-  readonly askedAt?: number;
+  /** The recent verdicts. Behind a load balancer, they come from several nodes. */
+  readonly verdicts?: readonly Verdict[];
   /** Whether the node requires another token. */
   readonly isRefused?: boolean;
 }
@@ -43,8 +48,8 @@ class ClusterWatch {
 
   async #poll(): Promise<void> {
     this.#isPolling = this.#listeners.size > 0;
-    if (!this.#isPolling) return this.#change({ coverage: undefined });
-    const timer = setTimeout(() => this.#change({ coverage: undefined }), LATE_MS);
+    if (!this.#isPolling) return this.#change({ verdicts: [] });
+    const timer = setTimeout(() => this.#change({ verdicts: [] }), LATE_MS);
     this.#change(await this.#ask());
     clearTimeout(timer);
     setTimeout(() => void this.#poll(), POLL_MS);
@@ -54,13 +59,14 @@ class ClusterWatch {
     try {
       const [sent, askedAt] = [Date.now(), performance.now()];
       const answer = await send(this.#url, { signal: AbortSignal.timeout(TIMEOUT_MS) });
-      const { now, members = [], coverage } = (await answer.json()) as Cluster & { now: number };
+      const { now, members = [], node, coverage } = (await answer.json()) as Cluster & Verdict & { now: number };
       // The node read its clock between these two moments. An estimate that fits stays, so that ages do not jump.
       const [least, most] = [now - Date.now(), now - sent];
       const aheadMs = Math.max(least, Math.min(most, this.#cluster.aheadMs ?? 0));
-      return { members, aheadMs, askedAt, coverage: performance.now() - askedAt < LATE_MS ? coverage : undefined };
+      const verdicts = [{ node, coverage, askedAt }, ...(this.#cluster.verdicts ?? [])];
+      return { members, aheadMs, verdicts: verdicts.filter((one) => performance.now() - one.askedAt < LATE_MS) };
     } catch (error) {
-      return { coverage: undefined, isRefused: (error as Error).cause === 401 };
+      return { verdicts: [], isRefused: (error as Error).cause === 401 };
     }
   }
 

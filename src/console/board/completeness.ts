@@ -24,7 +24,8 @@ export function useCompleteness(noun = 'writes'): Completeness {
   const cutOff = useContext(CutOffContext);
   // An answer from before the connection may be that of an earlier process.
   const coverage = useCluster(
-    ({ coverage: told, askedAt = 0 }) => (askedAt > connectedAt(db) ? told : undefined),
+    ({ verdicts = [] }) =>
+      verdicts.find((one) => one.node === db.status().connected?.node && one.askedAt > connectedAt(db))?.coverage,
     node,
   );
   if (state !== 'connected') return { mood: 'bad', gaps: [] };

@@ -33,6 +33,8 @@ export interface ShownKey extends Content {
   /** The value on one line. */
   readonly line: string;
   readonly ttl: number;
+  /** When `ttl` was read, by this browser's clock. */
+  readonly readAt: number;
   readonly settings: KeySettings | undefined;
   /** The number of rows on earlier pages. */
   readonly from: number;
@@ -40,14 +42,14 @@ export interface ShownKey extends Content {
 
 /** Null if there is no such key. */
 export async function readKey(db: Database, name: string, from: number): Promise<ShownKey | null> {
-  const ttl = await db.ttl(name);
+  const [ttl, readAt] = [await db.ttl(name), Date.now()];
   if (ttl === undefined) return null;
   const [type, line] = await readLine(db, name);
   // A key that cannot be shown can still be deleted.
   const content = CONTENTS[type]?.(db, name, from, from + PAGE_ROWS).catch((cause: unknown) => ({
     note: reasonOf(cause),
   }));
-  return { name, type, line, ttl, from, settings: await db.settings(name), ...(await content) };
+  return { name, type, line, ttl, readAt, from, settings: await db.settings(name), ...(await content) };
 }
 
 type Read = (db: Database, key: string, from: number, to: number) => Promise<Content>;

@@ -156,7 +156,8 @@ function KeyList({ prefix }: { readonly prefix: string }): ReactNode {
 }
 
 function NewKey({ prefix, close }: { readonly prefix: string; readonly close: () => void }): ReactNode {
-  const { db } = useClient();
+  const client = useClient();
+  const { db } = client;
   const [type, setType] = useState('register');
   const change = CHANGES[type]?.[0] as Change;
   const create: Form['submit'] = async ([name, ...values], { save }) => {
@@ -165,7 +166,7 @@ function NewKey({ prefix, close }: { readonly prefix: string; readonly close: ()
       key,
       seen: undefined,
       read: () => db.settings(key),
-      prepare: () => change.prepare(db, key, ...values),
+      prepare: () => change.prepare(client, key, ...values),
     });
     go('data', { prefix, key });
   };

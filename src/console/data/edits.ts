@@ -3,11 +3,12 @@ import type { Database } from '../../client/index.js';
 import type { Write } from '../editing/save.js';
 import { fieldsWrite, registerWrite } from '../editing/writes.js';
 import type { Input } from '../ui/form.js';
+import type { Client } from '../ui/hooks.js';
 
 export interface Change {
   readonly label: string;
   readonly inputs: readonly Input[];
-  prepare(db: Database, key: string, ...values: readonly unknown[]): Promise<Write>;
+  prepare(client: Client, key: string, ...values: readonly unknown[]): Promise<Write>;
   /** Reads the value that the change replaces: that of the key, or of the element that the first input names. */
   replaced?(db: Database, key: string, element: string): Promise<unknown>;
 }
@@ -17,7 +18,7 @@ const AMOUNT: Input = { label: 'Amount', kind: 'number' };
 const ELEMENT: Input = { label: 'Element', kind: 'line' };
 
 function method(type: string, name: string, label: string, ...inputs: readonly Input[]): Change {
-  const prepare = async (db: Database, key: string, ...values: readonly unknown[]): Promise<Write> => {
+  const prepare = async ({ db }: Client, key: string, ...values: readonly unknown[]): Promise<Write> => {
     const { scale, bucket } = (await db.settings(key)) ?? {};
     const options = type === 'window' ? { scale, bucket } : type === 'counter' ? { scale } : {};
     return (tx) => {
@@ -36,7 +37,7 @@ export const CHANGES: Readonly<Record<string, readonly Change[]>> = {
     {
       label: 'Set field',
       inputs: [{ label: 'Field', kind: 'line' }, VALUE],
-      prepare: (db, key, field: string, value) => fieldsWrite(db, key, { [field]: value }),
+      prepare: ({ db }, key, field: string, value) => fieldsWrite(db, key, { [field]: value }),
       replaced: (db, key, field) => db.map(key).get(field),
     },
   ],

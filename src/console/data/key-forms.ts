@@ -1,41 +1,49 @@
 /** The forms that change a key or one of its rows. Each edit depends on the key as the page showed it. */
 import { formatSeconds } from '../../base/units.js';
 import type { Database } from '../../client/index.js';
-import type { Edit } from '../editing/save.js';
-import { brief } from '../format.js';
+import { versionOf } from '../editing/save.js';
+import { brief, dateAndTime } from '../format.js';
 import type { Form } from '../ui/form.js';
+import type { Client } from '../ui/hooks.js';
 import { readKey, type Row, type ShownKey } from './contents.js';
 import type { Change } from './edits.js';
 
 /** Stands for an element that does not exist yet, in a key that does. */
 const NO_ELEMENT = '(none)';
 
-/** The part of an edit that depends only on the existence of the key. */
-function whileItExists(db: Database, { name, type }: ShownKey): Omit<Edit, 'prepare'> {
-  return { key: name, seen: type, read: async () => (await db.settings(name))?.type, merges: true };
-}
+/** Two readings of one expiry differ by the delays of their answers. */
+const SAME_EXPIRY_MS = 5000;
 
-export function changeForm(db: Database, shown: ShownKey, change: Change): Form {
-  const { name, value, rows } = shown;
+export function changeForm(client: Client, shown: ShownKey, change: Change): Form {
+  const [{ db, permissions }, { name, type, value, rows }] = [client, shown];
   const submit: Form['submit'] = async (given, { save }) => {
     // An untouched value must not replace a newer one.
     if (value !== undefined && given[0] === value) return;
-    const prepare = () => change.prepare(db, name, ...given);
-    if (change.replaced === undefined) return save({ ...whileItExists(db, shown), prepare });
+    const prepare = () => change.prepare(client, name, ...given);
+    if (change.replaced === undefined)
+      return save({ key: name, seen: type, read: async () => (await db.settings(name))?.type, merges: true, prepare });
     const row = rows?.find(({ cells }) => cells.at(-2) === given[0]);
     const read = async (): Promise<unknown> => {
       const now = await change.replaced?.(db, name, given[0] as string);
       return now === undefined && (await db.settings(name)) !== undefined ? NO_ELEMENT : now;
     };
     const seen = value === undefined ? (row === undefined ? NO_ELEMENT : row.cells.at(-1)) : value;
-    return save({ key: name, seen, read, wanted: given.at(-1), prepare });
+    const mayGainExpiry = !permissions.allows('delete', name);
+    return save({ key: name, seen, read, wanted: given.at(-1), prepare, mayGainExpiry });
   };
   const inputs = change.inputs.map((input) => ({ ...input, initial: value }));
   return { title: `${change.label}: ${name}`, inputs, submit };
 }
 
 export function expiryForm(db: Database, shown: ShownKey): Form {
-  const { name, ttl } = shown;
+  const { name, ttl, readAt } = shown;
+  const textOf = (end: number): string => (end === Infinity ? 'never' : dateAndTime(end));
+  const read = async (): Promise<unknown> => {
+    const left = await db.ttl(name);
+    if (left === undefined) return undefined;
+    const [before, now] = [readAt + ttl, Date.now() + left];
+    return textOf(Math.abs(now - before) < SAME_EXPIRY_MS ? before : now);
+  };
   const initial = ttl === Infinity ? 'never' : formatSeconds(Math.ceil(ttl / 1000));
   const submit: Form['submit'] = async ([given], { save }) => {
     const text = (given as string).trim();
@@ -44,7 +52,12 @@ export function expiryForm(db: Database, shown: ShownKey): Form {
     // A bare number would mean milliseconds, and delete the key at once.
     if (!Number.isNaN(Number(text))) throw new TypeError(`add a unit, as in ${text}s, ${text}min or ${text}h`);
     await save({
-      ...whileItExists(db, shown),
+      key: name,
+      seen: textOf(readAt + ttl),
+      read,
+      wanted: text,
+      // The version of a key does not cover its expiry.
+      merges: true,
       prepare: () => (tx) => (text === 'never' ? tx.persist(name) : tx.expire(name, text)),
     });
   };
@@ -55,16 +68,20 @@ export function expiryForm(db: Database, shown: ShownKey): Form {
 /** @param back the address of the page that follows */
 export function deletionForm(db: Database, shown: ShownKey, back: string): Form {
   const { name: key, from } = shown;
-  const contentOf = (one: ShownKey | null): unknown =>
-    one === null ? undefined : (one.value ?? one.rows?.map(({ cells }) => cells) ?? one.line);
+  const contentOf = (one: ShownKey | null, version: string | undefined): unknown =>
+    one === null
+      ? undefined
+      : { size: one.size, version, value: one.value ?? one.rows?.map(({ cells }) => cells) ?? one.line };
+  // The version also covers the rows on other pages.
+  const opened = versionOf(db, key).catch(() => undefined);
   return {
     title: `Delete ${key}`,
     note: 'The key and its value are removed in all regions. This cannot be undone.',
     action: 'Delete',
     inputs: [],
     async submit(_, { save }) {
-      const read = async (): Promise<unknown> => contentOf(await readKey(db, key, from));
-      await save({ key, seen: contentOf(shown), read, prepare: () => (tx) => tx.delete(key) });
+      const read = async (): Promise<unknown> => contentOf(await readKey(db, key, from), await versionOf(db, key));
+      await save({ key, seen: contentOf(shown, await opened), read, prepare: () => (tx) => tx.delete(key) });
       location.hash = back;
     },
   };

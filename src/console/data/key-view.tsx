@@ -69,7 +69,8 @@ interface Props {
 }
 
 function KeyActions({ shown, open, back }: Props & { readonly back: string }): ReactNode {
-  const { db, permissions } = useClient();
+  const client = useClient();
+  const { db, permissions } = client;
   const { run, refusal } = useSaving();
   const { name, type } = shown;
   const mayWrite = permissions.allows('write', name);
@@ -81,7 +82,7 @@ function KeyActions({ shown, open, back }: Props & { readonly back: string }): R
       <div className="toolbar">
         {mayWrite &&
           CHANGES[type]?.map((change) => (
-            <button key={change.label} onClick={() => begin(changeForm(db, shown, change))}>
+            <button key={change.label} onClick={() => begin(changeForm(client, shown, change))}>
               {change.label}
             </button>
           ))}

@@ -21,6 +21,8 @@ export interface Edit {
   readonly prepare: () => Promise<Write> | Write;
   /** Set if the write merges with all others, as an increment does. It only needs its key to exist. */
   readonly merges?: boolean;
+  /** Set if the write may give the key a default expiry that the token cannot prevent. */
+  readonly mayGainExpiry?: boolean;
 }
 
 /** Somebody else has changed the edited part. */
@@ -54,21 +56,32 @@ export async function save(db: Database, edit: Edit, signal: AbortSignal, shown?
   const { key, seen, wanted, merges = false } = edit;
   const isRepeated = shown !== undefined && isSame(shown.mine, wanted);
   const isForced = isRepeated && shown.isRestless;
-  for (let attempt = 1; ; attempt++) {
-    const isConditional = !isForced && !(merges && attempt > 1);
-    const version = isConditional ? await versionOf(db, key, signal) : undefined;
+  const compare = async (): Promise<unknown> => {
     const now = await edit.read();
     if (now === undefined && seen !== undefined) throw new Error('this has expired or was deleted meanwhile');
     if (now !== undefined && seen === undefined) throw new Error(`"${key}" exists already; choose another name`);
     const isKnown = isSame(now, seen) || (shown !== undefined && isSame(now, shown.theirs));
     if (!isKnown && !isForced) throw new Conflict(now, wanted, isRepeated);
+    return now;
+  };
+  const wasLasting = edit.mayGainExpiry === true && (await db.ttl(key, { signal })) === Infinity;
+  for (let attempt = 1; ; attempt++) {
+    const isConditional = !isForced && !(merges && attempt > 1);
+    const version = isConditional ? await versionOf(db, key, signal) : undefined;
+    let now = await compare();
     const write = await edit.prepare();
+    // Without a condition, nothing else would notice an expiry during the preparation.
+    if (version === undefined) now = await compare();
     try {
       await cancellable(signal, () =>
         commit(db, write, version === undefined ? undefined : { [key]: version }, signal),
       );
       if (isConditional && version === undefined && !merges)
         announce('Saved. The key is too large for a condition, so it was only compared just before the write.');
+      if (wasLasting && Number.isFinite(await db.ttl(key).catch(() => undefined)))
+        announce(
+          'Saved, but the key now has the default expiry of its prefix. To keep it for good, a token must be allowed to delete it.',
+        );
       return;
     } catch (error) {
       if (!(error instanceof MerganserError) || error.code !== 'VERSION_CHANGED' || error.mayBeDone) throw error;
@@ -79,7 +92,7 @@ export async function save(db: Database, edit: Edit, signal: AbortSignal, shown?
 }
 
 /** Undefined if the key is too large to have one. */
-function versionOf(db: Database, key: string, signal: AbortSignal): Promise<string | undefined> {
+export function versionOf(db: Database, key: string, signal?: AbortSignal): Promise<string | undefined> {
   return db.version(key, { signal }).catch((error: unknown) => {
     if (error instanceof MerganserError && error.code === 'BAD_ARGUMENT') return undefined;
     throw error;

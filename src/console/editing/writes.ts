@@ -2,12 +2,14 @@
 import type { Database, Transaction } from '../../client/index.js';
 import type { FieldType } from '../../store/data-types/handles/map.js';
 import { isPath } from '../../store/features/collections/field.js';
+import type { Client } from '../ui/hooks.js';
 import type { Write } from './save.js';
 
-export async function registerWrite(db: Database, key: string, value: unknown): Promise<Write> {
-  // Without a `ttl`, the write would remove the expiry of the key. With one, it needs the permission to delete.
-  const ttl = (await db.ttl(key)) ?? Infinity;
-  return (tx) => tx.register(key).set(value, ttl === Infinity ? {} : { ttl });
+/** Without a `ttl`, the write would give the key the default expiry. With one, it needs the permission to delete. */
+export async function registerWrite({ db, permissions }: Client, key: string, value: unknown): Promise<Write> {
+  const ttl = await db.ttl(key);
+  const takesDefault = ttl === undefined || (ttl === Infinity && !permissions.allows('delete', key));
+  return (tx) => tx.register(key).set(value, takesDefault ? {} : { ttl });
 }
 
 /** The document that a map is. Its plain fields are written as those of a document, which checks unique indexes. */
@@ -26,29 +28,51 @@ export async function fieldsWrite(
   changes: Readonly<Record<string, unknown>>,
   table?: Table,
 ): Promise<Write> {
-  const map = db.map(key);
   const fields = await Promise.all(
     Object.entries(changes).map(async ([field, value]) => {
-      const [stored, expiry] = await Promise.all([map.type(field), map.expiryTime(field)]);
-      const column = stored === undefined ? await table?.typeOf(field) : undefined;
-      const creation = column && CREATIONS[column]?.(field, value);
+      const [typed, expiry] = await Promise.all([
+        typedWrite(db, key, field, value, table),
+        db.map(key).expiryTime(field),
+      ]);
       // `update` takes a name with a dot for a path.
-      const isOfDocument = table !== undefined && creation === undefined && (table.isNew || !isPath(field));
-      return { field, value, expiry, creation, isOfDocument };
+      const isOfDocument = table !== undefined && typed === undefined && (table.isNew || !isPath(field));
+      return { field, value, expiry, typed, isOfDocument };
     }),
   );
   const plain = Object.fromEntries(fields.filter((one) => one.isOfDocument).map(({ field, value }) => [field, value]));
+  const hasPlain = Object.keys(plain).length > 0 || fields.length === 0;
+  // Only the `set` of a document applies the policy by itself.
+  const ttl = table?.isNew && !hasPlain ? (await db.collection(table.collection).policy()).ttl : undefined;
+  const others = fields.filter(({ isOfDocument }) => !isOfDocument);
   return (tx) => {
-    if (table !== undefined && (Object.keys(plain).length > 0 || fields.length === 0))
-      tx.collection(table.collection)[table.isNew ? 'set' : 'update'](table.id, plain as never);
-    for (const { field, value, expiry, creation, isOfDocument } of fields) {
-      if (creation) creation(tx, key);
-      else if (!isOfDocument && value === undefined) tx.map(key).delete(field);
+    if (table?.isNew && hasPlain) tx.collection(table.collection).set(table.id, plain as never);
+    // Removals come last: a map that is empty for a moment loses its expiry.
+    for (const { field, value, typed } of others) {
+      if (typed) typed(tx, key);
       // Unlike `set`, `assign` keeps the type of a field.
-      else if (!isOfDocument) tx.map(key).assign({ [field]: value });
-      if (expiry !== undefined) tx.map(key).expireAt(field, expiry);
+      else if (value !== undefined) tx.map(key).assign({ [field]: value });
     }
+    if (table?.isNew === false && hasPlain) tx.collection(table.collection).update(table.id, plain as never);
+    for (const { field, value } of others) if (value === undefined) tx.map(key).delete(field);
+    for (const { field, expiry } of fields) if (expiry !== undefined) tx.map(key).expireAt(field, expiry);
+    if (ttl !== undefined) tx.expire(key, ttl);
   };
+}
+
+/** Undefined unless the field needs a write of its own type. */
+async function typedWrite(
+  db: Database,
+  key: string,
+  field: string,
+  value: unknown,
+  table?: Table,
+): Promise<ReturnType<Creation>> {
+  const stored = await db.map(key).type(field);
+  // A counter gets the difference. If two regions each assigned a number, the counter would have their sum.
+  if (stored === 'counter' && typeof value === 'number')
+    return CREATIONS.counter?.(field, value - ((await db.map(key).get<number>(field)) ?? 0));
+  const column = stored === undefined ? await table?.typeOf(field) : undefined;
+  return column && CREATIONS[column]?.(field, value);
 }
 
 type Creation = (field: string, value: unknown) => ((tx: Transaction, key: string) => void) | undefined;

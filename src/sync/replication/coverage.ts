@@ -9,6 +9,7 @@ import { endsWithApplication, hasLeftOrWasEvicted, type MemberRow } from '../mem
 import type { Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import type { PeerStatus } from '../peer-status.js';
+import type { Inquiries } from './inquiries.js';
 
 /** What the figures of a node may lack. */
 export interface Coverage {
@@ -22,25 +23,32 @@ export interface Coverage {
 
 /** Heartbeats come once a second, and report writes that are then still on their way. */
 const CURRENT_MS = 3000;
-/** News through another member take a question and an answer longer. */
+/** News through another member take a question and an answer longer, and more time with each node in the question. */
 const RELAYED_MS = 2 * CURRENT_MS;
+const RELAYED_MS_PER_NODE = 250;
 /** An ended member is missed for so long, and then counts as removed on purpose. */
 const DEPARTED_MS = 3_600_000;
 
 /**
+ * Also makes the node ask its peers about the members to which it has no link.
  * @param peers with partitions, each has the worst progress of all copies at this node
  * @param now by this node's monotonic clock
  * @param wall the same moment in milliseconds since 1970
  */
 export function missingWriters(
-  { members, own, savedMembers, table }: Membership,
+  { membership, inquiries }: { readonly membership: Membership; readonly inquiries: Inquiries },
   peers: readonly PeerStatus[],
   now: number,
   wall: number,
 ): string[] {
-  const current = new Set(peers.filter((peer) => isCurrent(peer, members.get(peer.node), now)).map(({ node }) => node));
-  // Only a peer that is current itself would report the silence of a member without a link to this node.
-  if (current.size > 0) for (const { node, state } of peers) if (state === 'remote') current.add(node);
+  const { members, own, savedMembers, size, table } = membership;
+  inquiries.shownAt = now;
+  const relayedMs = RELAYED_MS + RELAYED_MS_PER_NODE * peers.filter(({ link }) => link === undefined).length;
+  const current = new Set(
+    peers.filter((peer) => isCurrent(peer, members.get(peer.node), now - relayedMs)).map(({ node }) => node),
+  );
+  // A large cluster relays no progress. A peer that is current would at least report the silence of a member.
+  if (size.isLarge && current.size > 0) for (const { node, state } of peers) if (state === 'remote') current.add(node);
   // A process whose end this node has not seen has ended after its start.
   const isLongGone = (row: MemberRow): boolean =>
     hasLeftOrWasEvicted(row) && now - (table.endedAt(row.node) ?? now - (wall - row.incarnation)) > DEPARTED_MS;
@@ -53,11 +61,16 @@ export function missingWriters(
   return [...new Set(missing)].sort(compareUtf16);
 }
 
-function isCurrent({ state, receivedAgeMs = Infinity }: PeerStatus, member: Member | undefined, now: number): boolean {
+/** @param since the time up to which the writes of a member without a link must have arrived */
+function isCurrent(
+  { state, receivedAgeMs = Infinity }: PeerStatus,
+  member: Member | undefined,
+  since: number,
+): boolean {
   if (state === 'live') return receivedAgeMs <= CURRENT_MS;
-  if (state !== 'connecting' || member?.relayedThrough === undefined) return false;
+  if ((state !== 'connecting' && state !== 'remote') || member?.relayedThrough === undefined) return false;
   const { at } = member.relayedThrough;
-  return at > member.contactAt && now - at <= RELAYED_MS;
+  return at > member.contactAt && at >= since;
 }
 
 /** A node that stops in order hands its writes over first. One that is part of an application ends with it. */

@@ -25,9 +25,15 @@ interface Draft {
 
 /** The tab keeps a draft until it is saved or discarded. */
 function useDraft(params: Params) {
-  const { db } = useClient();
+  const { db, permissions } = useClient();
   const item = `merganser-draft ${JSON.stringify([params['key'], params['collection'], params['prefix']])}`;
-  const kept = sessionStorage.getItem(item);
+  const { key, collection, prefix = '' } = params;
+  // Another token may have signed in at this tab since.
+  const mayRead =
+    key === undefined
+      ? permissions.allowsAll('read', collection === undefined ? prefix : `${collection}:`)
+      : permissions.allows('read', key);
+  const kept = mayRead ? sessionStorage.getItem(item) : null;
   const [draft, setDraft] = useState(() => (kept === null ? undefined : (JSON.parse(kept) as Draft)));
   const { run, error } = useAction();
   const begin = (): void => run(async () => setDraft(await firstDraft(db, params)));
@@ -41,7 +47,8 @@ function useDraft(params: Params) {
 }
 
 export function BoardEditor({ params }: { readonly params: Params }): ReactNode {
-  const { db } = useClient();
+  const client = useClient();
+  const { db, permissions } = client;
   const { draft, error, isKept, change, begin, forget } = useDraft(params);
   const [preview, setPreview] = useState<Board>();
   const { run, isBusy, hasConflict, refusal } = useSaving();
@@ -57,7 +64,13 @@ export function BoardEditor({ params }: { readonly params: Params }): ReactNode 
       key === params['key']
         ? { seen, read: () => storedText(db, key) }
         : { seen: undefined, read: () => db.settings(key) };
-    await save({ key, ...known, wanted: text, prepare: () => registerWrite(db, key, JSON.parse(text)) });
+    await save({
+      key,
+      ...known,
+      wanted: text,
+      mayGainExpiry: !permissions.allows('delete', key),
+      prepare: () => registerWrite(client, key, JSON.parse(text)),
+    });
     forget();
     go('board', { key });
   };

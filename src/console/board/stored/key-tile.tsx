@@ -51,8 +51,8 @@ function LiveFigure({
   readonly tile: KeyTile;
   readonly subscribe: Subscribe<number | string>;
 }): ReactNode {
-  const { value, error } = useSubscription(subscribe);
-  return <FigureTile tile={tile} period={periodText(tile)} value={value} error={error} />;
+  const { value, error, isOld } = useSubscription(subscribe);
+  return <FigureTile tile={tile} period={periodText(tile)} value={value} error={error} data={isOld ? 'some' : 'all'} />;
 }
 
 function subscriptionOf(item: Item, { today, span = '' }: KeyTile): Subscribe<number | string> | undefined {

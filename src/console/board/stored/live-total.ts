@@ -1,5 +1,6 @@
 /** The subscription to a total of a board. Tiles of the same total share its view at the node. */
 import type { Database, Totals, TotalsHandle, TotalsRow, TotalsTable } from '../../../client/index.js';
+import { NO_VALUE } from '../../../store/features/totals/notes.js';
 import { useSubscription } from '../subscription.js';
 import type { TotalSpec } from './board-document.js';
 
@@ -14,11 +15,16 @@ export function totalOf(db: Database, { collection, prefix, ...rest }: TotalSpec
   return handle;
 }
 
-export function useTotal(total: TotalSpec | undefined): { readonly value?: Result; readonly error?: unknown } {
+export function useTotal(total: TotalSpec | undefined): ReturnType<typeof useSubscription<Result>> {
   return useSubscription<Result>(
     (db, to, live) => (total === undefined ? () => undefined : totalOf(db, total).subscribe(to, live)),
     JSON.stringify(total),
   );
+}
+
+/** Whether a total has skipped values, or names a field that no document has. Its other remarks leave it complete. */
+export function hasGaps({ skipped = 0, reasons = [] }: Result): boolean {
+  return skipped > 0 || reasons.some((reason) => reason.startsWith(NO_VALUE));
 }
 
 export function rowsOf(result: Result): TotalsRow[] {

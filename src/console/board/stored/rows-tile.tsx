@@ -7,7 +7,7 @@ import { useTablePage } from '../page-turns.js';
 import { Skipped } from '../tiles.js';
 import { type BoardTile, misfitOf, type TotalTile } from './board-document.js';
 import { figureText, shownValue, type Style, verdictOn } from './figure-style.js';
-import { figureOf, type Result, rowsOf, useTotal } from './live-total.js';
+import { figureOf, hasGaps, type Result, rowsOf, useTotal } from './live-total.js';
 import { periodText, useSight, WideTile } from './tile-frame.js';
 
 interface Props {
@@ -21,11 +21,15 @@ type Column = Style & Pick<TotalTile, 'label' | 'value'>;
 export function RowsTile({ tile, tiles }: Props): ReactNode {
   const { by, values } = tile.total;
   const ranksGroups = by !== undefined && !Array.isArray(by) && values === undefined;
-  const { value: result, error } = useTotal(ranksGroups ? { top: MAX_TOTAL_TOP, ...tile.total } : tile.total);
+  const {
+    value: result,
+    error,
+    isOld = false,
+  } = useTotal(ranksGroups ? { top: MAX_TOTAL_TOP, ...tile.total } : tile.total);
   return (
     <WideTile tile={tile} error={error ?? misfitOf(tile)} period={periodText(tile.total)}>
       {result?.count === 0 && <p className="note">No data</p>}
-      {result && <Rows tile={tile} tiles={tiles} result={result} />}
+      {result && <Rows tile={tile} tiles={tiles} result={result} isOld={isOld} />}
       <Skipped {...result} />
     </WideTile>
   );
@@ -45,14 +49,14 @@ function columnsOf({ tile, tiles }: Props, result: Result): Column[] {
   });
 }
 
-function Rows({ tile, tiles, result }: Props & { readonly result: Result }): ReactNode {
+function Rows({ tile, tiles, result, isOld }: Props & { readonly result: Result; readonly isOld: boolean }): ReactNode {
   const columns = columnsOf({ tile, tiles }, result);
   const { now, isWhole } = useSight(columns);
   const rows = rowsOf(result).map((row) => ({
     key: row.key,
     cells: columns.map((column) => {
       const value = shownValue(figureOf(row, column.value), column, now);
-      return { column, value, verdict: verdictOn(value, column, isWhole && result.reasons === undefined) };
+      return { column, value, verdict: verdictOn(value, column, isWhole && !isOld && !hasGaps(result)) };
     }),
   }));
   const { room, from, to } = useTablePage(rows.length);

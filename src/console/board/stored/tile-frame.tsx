@@ -43,7 +43,7 @@ export function useSight(styles: readonly Style[]): { readonly now: number | und
 
 interface FigureProps extends Props {
   readonly value?: Shown;
-  /** `none` if nothing was counted that could have a value, and `some` if a total has left out values. */
+  /** `none` if nothing was counted that could have a value, and `some` if the figure may lack values. */
   readonly data?: 'all' | 'some' | 'none';
 }
 

@@ -4,7 +4,7 @@ import type { Database } from '../../../client/index.js';
 import { useClient, useLive } from '../../ui/hooks.js';
 import { Skipped } from '../tiles.js';
 import type { BoardTile, TotalSpec, TotalTile } from './board-document.js';
-import { figureOf, useTotal } from './live-total.js';
+import { figureOf, hasGaps, useTotal } from './live-total.js';
 import { PlotTile } from './plot-tile.js';
 import { RowsTile } from './rows-tile.js';
 import { FigureTile, periodText } from './tile-frame.js';
@@ -25,12 +25,13 @@ export function TotalTileView({
 }
 
 function TotalFigure({ tile }: { readonly tile: TotalTile }): ReactNode {
-  const { value: result, error } = useTotal(tile.total);
+  const { value: result, error, isOld } = useTotal(tile.total);
   const value = result && figureOf('rows' in result ? result : { ...result, values: { sum: result.sum } }, tile.value);
-  const { count = 0, skipped = 0, reasons = [] } = result ?? {};
+  const { count = 0, skipped = 0 } = result ?? {};
   const exists = useSourceExists(tile.total, result && count > 0);
-  const lacksField = reasons.length > 0 && skipped >= count && !value;
-  const data = exists === false || lacksField ? 'none' : exists && reasons.length === 0 ? 'all' : 'some';
+  const isWhole = result !== undefined && !hasGaps(result);
+  const lacksField = result !== undefined && !isWhole && skipped >= count && !value;
+  const data = exists === false || lacksField ? 'none' : exists && isWhole && !isOld ? 'all' : 'some';
   return (
     <FigureTile tile={tile} error={error} period={periodText(tile.total)} value={value} data={data}>
       <Skipped {...result} />
@@ -39,8 +40,8 @@ function TotalFigure({ tile }: { readonly tile: TotalTile }): ReactNode {
 }
 
 /**
- * Tells a misspelt collection or prefix from one in which nothing counts now. A source that the page has once found
- * stays known, so a queue may run empty. Undefined until the node has answered.
+ * Tells a misspelt collection, prefix or condition from one in which nothing counts now. A source that the page has once found
+ * stays known, so a queue may run empty. Undefined while the node cannot tell.
  */
 function useSourceExists(total: TotalSpec, hasCounted: boolean | undefined): boolean | undefined {
   const { db } = useClient();
@@ -51,9 +52,19 @@ function useSourceExists(total: TotalSpec, hasCounted: boolean | undefined): boo
   return wasFound || isFound;
 }
 
-async function hasSource(db: Database, { collection, prefix }: TotalSpec): Promise<boolean> {
-  const name = collection as string | undefined;
-  if ((await db.keys(name === undefined ? (prefix as string) : `${name}:`, { limit: 1 })).length > 0) return true;
-  const policy = name === undefined ? undefined : await db.collection(name).policy();
-  return policy !== undefined && (policy.indexes.length > 0 || (policy.ttl ?? policy.backing) !== undefined);
+async function hasSource(db: Database, { collection, prefix, where = {} }: TotalSpec): Promise<boolean> {
+  if (collection === undefined) return (await db.keys(prefix as string, { limit: 1 })).length > 0;
+  const documents = db.collection(collection as string);
+  if ((await documents.keys('', { limit: 1 })).length === 0) {
+    const { indexes, ttl, backing } = await documents.policy();
+    return indexes.length > 0 || (ttl ?? backing) !== undefined;
+  }
+  // A total gives up its own search for a field after some documents. A comparison with null expects none.
+  const fields = Object.entries(where as object).filter(
+    ([, condition]) => !/(?:^|[:,[])null/.test(JSON.stringify(condition)),
+  );
+  const holders = fields.map(([field]) =>
+    documents.find({ where: { [field.replace(/\[\]$/, '')]: { ne: null } }, limit: 1 }),
+  );
+  return (await Promise.all(holders)).every((found) => found.length > 0);
 }

@@ -20,6 +20,7 @@ import type { Coverage } from '../../../sync/replication/coverage.js';
 import { sameOrigin } from './admin.js';
 
 export interface ConsoleSource {
+  readonly node: string;
   readonly access: AccessControl;
   readonly objectStore: ObjectStore;
   /** The order of the columns in the files from which a collection was imported. */
@@ -90,7 +91,7 @@ export function consoleRoutes(source: ConsoleSource): Hono<{ Bindings: HttpBindi
   app.get('/cluster', (c) => {
     if (known === undefined || performance.now() - known.at > COVERAGE_MS)
       known = { at: performance.now(), coverage: coverageOf(source) };
-    const cluster = { now: Date.now(), members: source.memberUrls(), coverage: known.coverage };
+    const cluster = { now: Date.now(), node: source.node, members: source.memberUrls(), coverage: known.coverage };
     return c.json(cluster, 200, { 'cache-control': 'no-store' });
   });
   app.get('/activity', (c) => c.json(source.activity()));

@@ -18,6 +18,9 @@ export type NoteCounts = readonly (readonly [notes: string, terms: number])[];
 /** The detail of an `unread` key that a period leaves out. */
 export const NO_PERIODS = 'in no period: only windows know periods; leave out the period, or count in windows';
 
+/** Begins the reason for a field that is probably misspelt. */
+export const NO_VALUE = 'no document has a value for';
+
 /** What no single term shows (field-survey.ts), as names of fields. */
 export interface Findings {
   /** No document of the collection has them. */
@@ -127,7 +130,7 @@ export class Notes {
 }
 
 function noValueFor(field: string): string {
-  return `no document has a value for ${describeValue(field)}; check the name of the field`;
+  return `${NO_VALUE} ${describeValue(field)}; check the name of the field`;
 }
 
 function wholeLifeOf(field: string): string {
