@@ -7,6 +7,7 @@ type Entry = readonly [route: string, cost: Cost, path: string, body?: unknown];
 const CALL = { state: 'up', at: 1 };
 const ROUTES: readonly Entry[] = [
   ['GET /v1/keys', 'log n + k', '/v1/keys?prefix=@key:&limit=10'],
+  ['DELETE /v1/keys', 'log n + k', '/v1/keys?prefix=gone/'],
   ['GET /v1/keys/{key}', '1', '/v1/keys/@map'],
   ['POST /v1/keys/{key}', '1', '/v1/keys/@map', { expire: 60_000 }],
   ['DELETE /v1/keys/{key}', 'n', '/v1/keys/@map'],

@@ -91,6 +91,7 @@ const IN_THE_SDK: readonly Entry[] = [
       await db.presence('presence').leave('leased');
     },
   ],
+  ['deletePrefix', 'deletePrefix', 'log n + k', 'key', (db) => db.deletePrefix('gone/')],
   ['waitFor', 'waitFor', '1', 'out', (db, _, { store }) => db.waitFor(store.token())],
   ['fresh', 'fresh', '1', 'out', (db) => db.fresh()],
   ['settled', 'settled', '1', 'out', (db) => db.settled()],

@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import type { Database } from '../../src/client/index.js';
 import { CONTENTS } from '../../src/console/data/contents.js';
-import { EDITS } from '../../src/console/data/edits.js';
+import { CHANGES } from '../../src/console/data/edits.js';
 import { readLine } from '../../src/console/data/key-values.js';
 import { RANGES } from '../../src/crdt/settings.js';
 import { exportKeys, importKeys } from '../../src/node/storage/export.js';
@@ -101,7 +101,7 @@ it.each(CASES)('a %s keeps its %s', async (type, setting) => {
   expect([shownType, numbersIn(line)[0]]).toEqual([type, `${n}`]);
   expect(numbersIn((await CONTENTS[type]?.(db, 'key', 0, 10)) ?? line)).toContain(`${n}`);
   const before = await db.settings('key');
-  await EDITS[type]?.[0]?.apply(db, 'key', ...(type === 'top' ? ['item', 5] : [5]));
+  await db.transaction(await CHANGES[type][0].prepare({ db }, 'key', ...(type === 'top' ? ['item', 5] : [5])));
   expect(await sample.read(db, 'key', options)).toBeCloseTo(type === 'log' ? 5 : n + 5);
   expect(await db.settings('key')).toEqual(before);
 });
