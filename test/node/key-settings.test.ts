@@ -1,7 +1,7 @@
 /** Takes each type, with each of its settings, along every way that copies or shows a key. */
 import { expect, it, vi } from 'vitest';
 import type { Database } from '../../src/client/index.js';
-import { CONTENTS } from '../../src/console/data/contents.js';
+import { readKey } from '../../src/console/data/contents.js';
 import { CHANGES } from '../../src/console/data/edits.js';
 import { readLine } from '../../src/console/data/key-values.js';
 import { RANGES } from '../../src/crdt/settings.js';
@@ -99,7 +99,8 @@ it.each(CASES)('a %s keeps its %s', async (type, setting) => {
   }
   const [shownType, line] = await readLine(db, 'key');
   expect([shownType, numbersIn(line)[0]]).toEqual([type, `${n}`]);
-  expect(numbersIn((await CONTENTS[type]?.(db, 'key', 0, 10)) ?? line)).toContain(`${n}`);
+  const { rows, value } = await readKey(db, 'key', 0);
+  expect(numbersIn(rows ?? value ?? line)).toContain(`${n}`);
   const before = await db.settings('key');
   await db.transaction(await CHANGES[type][0].prepare({ db }, 'key', ...(type === 'top' ? ['item', 5] : [5])));
   expect(await sample.read(db, 'key', options)).toBeCloseTo(type === 'log' ? 5 : n + 5);

@@ -156,12 +156,10 @@ it('a debit in a decided transaction spends the rights of its own node, or is re
   const cluster = await regions(ALL);
   const limits = { min: 0, initial: 90 };
   const buy = (key: string, n: number) =>
-    cluster
-      .client('us')
-      .transaction((tx) => void [tx.register(key).set(n), tx.bounded('stock', limits).decrement(n)], {
-        if: { [key]: '0' },
-        timeoutMs: 500,
-      });
+    cluster.client('us').transaction((tx) => void [tx.register(key).set(n), tx.bounded('stock', limits).decrement(n)], {
+      if: { [key]: '0' },
+      timeoutMs: 500,
+    });
   expect(await outcomeOf(buy('a', 10))).toBe('done');
   expect(await outcomeOf(buy('b', 500))).toBe('INSUFFICIENT_RIGHTS');
   await cluster.converged();
