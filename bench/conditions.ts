@@ -39,7 +39,7 @@ async function startMerganser(data: string): Promise<Subject> {
     async prepare(region, key) {
       const db = clients[REGIONS.indexOf(region)] as (typeof clients)[number];
       const version = await db.version(key);
-      return () => db.transaction((tx) => void tx.register(key).set('value'), { if: { [key]: version } });
+      return () => db.transaction((tx) => tx.register(key).set('value'), { if: { [key]: version } });
     },
     leader: async () => (await cluster.region('us').status()).decisions?.decider?.slice(0, 2) as Region,
     async stop() {
@@ -115,7 +115,7 @@ async function startEtcd(data: string): Promise<Subject> {
     },
     leader,
     async stop() {
-      await Promise.all(processes.map((one) => one.kill('SIGKILL') && once(one, 'exit')));
+      await Promise.all(processes.filter((one) => one.kill('SIGKILL')).map((one) => once(one, 'exit')));
       await mesh.close();
     },
   };

@@ -146,8 +146,8 @@ class Contest {
     let isSent = false;
     await this.#compete(`link after ${read.value}`, db, (at, id) => {
       const write = (tx: Transaction): void => {
-        void tx.register(CHAIN).set(id);
-        void tx.counter(LENGTH).increment();
+        tx.register(CHAIN).set(id);
+        tx.counter(LENGTH).increment();
       };
       // Without an id, nothing can tell the outcome.
       const condition = isSent && !hasId ? '0123456789abcdef' : read.version;
@@ -167,7 +167,7 @@ class Contest {
     const read = await this.#read(db, LOCK);
     if (read === undefined || (read.value !== undefined && this.#open.has(read.value))) return;
     const write = (at: Database): Promise<unknown> =>
-      at.transaction((tx) => void (read.value === undefined ? tx.register(LOCK).set(id) : tx.delete(LOCK)), {
+      at.transaction((tx) => (read.value === undefined ? tx.register(LOCK).set(id) : tx.delete(LOCK)), {
         if: { [LOCK]: read.version },
         id,
       });

@@ -158,7 +158,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     value: '<time>',
     help: 'with three or more regions: if a majority cannot reach the primary region for this long, another takes over',
     details: 'At least 2s. Use the same value on all nodes',
-    defaultText: '10s',
+    withoutValue: '10s',
     read: ([time]) => ({ failoverAfterMs: millisecondsIn(time, MAX_NODE_MS.failoverAfterMs) }),
   },
   {

@@ -112,7 +112,7 @@ export function planWrite(store: Engine, target: Target, operation: Operation, g
 
 /** A decided write must end in the step of its grant. */
 export function finishAtOnce<T>(result: T | Steps<T>): T {
-  return isSteps(result) ? finish(withoutWaits(result as Steps<T>)) : (result as T);
+  return isSteps(result) ? finish(withoutWaits(result as Steps<T>)) : result;
 }
 
 /** Once its indexes are ready, a write waits only to give other clients a turn. */

@@ -22,5 +22,5 @@ export async function outcomesOf(writes: Promise<unknown>[]) {
 
 /** Creates a key, unless it exists. */
 export function claim(db: Database, key: string, value = 'mine', options = {}) {
-  return db.transaction((tx) => void tx.register(key).set(value), { if: { [key]: '0' }, ...options });
+  return db.transaction((tx) => tx.register(key).set(value), { if: { [key]: '0' }, ...options });
 }

@@ -64,7 +64,7 @@ it('the majority goes on without its decider, which then votes again', async () 
 
 /** Runs `cut` when the origin has learnt of its grant, so that no other node gets its write. */
 function cutAtGrant(cut: () => void) {
-  const { step } = Requester.prototype;
+  const step = Object.getOwnPropertyDescriptor(Requester.prototype, 'step')?.value;
   const spy = vi.spyOn(Requester.prototype, 'step').mockImplementation(function (
     this: Requester<unknown>,
     chosen,
@@ -89,7 +89,7 @@ it.each(['overwritten', 'deleted'])(
     await ap.transaction((tx) => void [tx.register('a').set('ap'), tx.counter('n').increment()], { if: { a: '0' } });
     expect(await outcomeOf(claim(eu, 'a'))).toBe('VERSION_CHANGED');
     expect([await eu.register('a').get(), await eu.counter('n').value()]).toEqual(['ap', 1]);
-    await eu.transaction((tx) => void (fate === 'deleted' ? tx.delete('a') : tx.register('a').set('eu')), {
+    await eu.transaction((tx) => (fate === 'deleted' ? tx.delete('a') : tx.register('a').set('eu')), {
       if: { a: await eu.version('a') },
     });
     cluster.heal();
@@ -231,7 +231,7 @@ it('a client that has moved deletes the document that the decider writes for its
   [wire.refusing, spare.refusing] = [true, false];
   wire.cut();
   await users.delete('ann');
-  await claim(cluster.client('eu'), 'users:ann', 'free');
+  expect(await outcomeOf(claim(cluster.client('eu'), 'users:ann', 'free'))).toBe('done');
 });
 
 it('a write that waits is not confirmed by a reconnect, although later ones were', async () => {

@@ -4,6 +4,7 @@ import type { MerganserNode } from '../../../src/node/index.js';
 import { aClient, aNode, urlOf } from '../nodes.js';
 import { claim, outcomeOf, outcomesOf, regions } from './cluster.js';
 
+const ascending = (a, b) => a - b;
 const ALL = ['ap', 'eu', 'us'] as const;
 const ONE_WINS = ['VERSION_CHANGED', 'VERSION_CHANGED', 'done'];
 
@@ -35,7 +36,7 @@ describe.each([1, 4])('with %i partitions', (partitions) => {
       await (round % 2 === 0 ? cluster.converged() : undefined);
       const takes = (round % 2 === 0 ? ALL : (['eu', 'eu', 'eu'] as const)).map(async (agent) => {
         const db = cluster.client(agent);
-        await db.transaction((tx) => void tx.map(key).assign({ agent }), { if: { [key]: version } });
+        await db.transaction((tx) => tx.map(key).assign({ agent }), { if: { [key]: version } });
         expect(await db.map(key).get('agent')).toBe(agent);
       });
       expect(await outcomesOf(takes)).toEqual(ONE_WINS);
@@ -47,7 +48,7 @@ describe.each([1, 4])('with %i partitions', (partitions) => {
     await cluster.client('eu').counter('due', { scale: 2 }).increment(10);
     await cluster.converged();
     const amounts = await Promise.all(ALL.map((region) => cluster.client(region).counter('due', { scale: 2 }).take()));
-    expect(amounts.sort()).toEqual([0, 0, 10]);
+    expect(amounts.sort(ascending)).toEqual([0, 0, 10]);
   });
 });
 
@@ -61,9 +62,7 @@ it('a unique value is registered once, also in a list, a part of an index and a 
     users.map((each) => each.add({ email: 'ann@example.com' })),
     users.map((each, i) => each.add({ phones: [`own ${i}`, 'shared'] })),
     users.map((each, i) => each.update(`u${i}`, { seat: 7 })),
-    ALL.map((region) =>
-      cluster.client(region).transaction((tx) => void tx.collection('users').set(region, { email: 'b' })),
-    ),
+    ALL.map((region) => cluster.client(region).transaction((tx) => tx.collection('users').set(region, { email: 'b' }))),
   ];
   for (const outcomes of await Promise.all(races.map(outcomesOf)))
     expect(outcomes).toEqual(['UNIQUE_VIOLATION', 'UNIQUE_VIOLATION', 'done']);
@@ -82,7 +81,7 @@ it('conditions, unique values and takes over HTTP have one winner, and a retry g
     Promise.all(
       ALL.map((region) => request(cluster.url(region), method, path, body, { ...headers, 'idempotency-key': region })),
     );
-  const statuses = (responses: Response[]) => responses.map(({ status }) => status).sort();
+  const statuses = (responses: Response[]) => responses.map(({ status }) => status).sort(ascending);
   expect(statuses(await race('PUT', 'registers/lock', 1, { 'if-none-match': '*' }))).toEqual([204, 412, 412]);
   expect(statuses(await race('PUT', 'registers/lock', 1, { 'if-none-match': '*' }))).toEqual([204, 412, 412]);
   const etag = (await request(cluster.url('ap'), 'GET', 'registers/lock')).headers.get('etag')!;
@@ -96,7 +95,7 @@ it('conditions, unique values and takes over HTTP have one winner, and a retry g
     first.map(({ headers }) => headers.get('location')),
   );
   const amounts = await Promise.all((await race('POST', 'counters/due', { take: true })).map((one) => one.text()));
-  expect(amounts.map(Number).sort()).toEqual([0, 0, 5]);
+  expect(amounts.map(Number).sort(ascending)).toEqual([0, 0, 5]);
 });
 
 it('a node that is cut off refuses, and goes on with what is plain or local', async () => {
@@ -147,7 +146,7 @@ it('only the later writes to the same keys wait for a decided write, and keep th
 
 it('a client with exactlyOnce keeps the order of its increments and takes', async () => {
   const cluster = await regions(ALL, { oneWayMs: 5 });
-  const due = (await cluster.client('eu', { exactlyOnce: true })).counter('due');
+  const due = cluster.client('eu', { exactlyOnce: true }).counter('due');
   const [, first, , second] = await Promise.all([due.increment(1), due.take(), due.increment(2), due.take()]);
   expect([first, second, await due.value()]).toEqual([1, 2, 0]);
 });
@@ -193,11 +192,11 @@ it('an embedded node refuses synchronous conditions in a cluster, and waits for 
     nodes.map((node) => node.transaction((tx) => tx.collection('users').add({ email: 'a' }))),
   );
   expect(added).toEqual(['UNIQUE_VIOLATION', 'UNIQUE_VIOLATION', 'done']);
-  expect((await Promise.all(nodes.map((node) => node.transaction((tx) => tx.counter('due').take())))).sort()).toEqual([
-    0, 0, 5,
-  ]);
+  expect(
+    (await Promise.all(nodes.map((node) => node.transaction((tx) => tx.counter('due').take())))).sort(ascending),
+  ).toEqual([0, 0, 5]);
   const twice = await Promise.all(
     nodes.map((node) => node.transaction((tx) => tx.register('b').set(1), { if: { b: '0' }, id: 'b' })),
   );
-  expect(twice.map(({ duplicate }) => duplicate).sort()).toEqual([false, true, true]);
+  expect(twice.map(({ duplicate }) => duplicate).sort(ascending)).toEqual([false, true, true]);
 });
