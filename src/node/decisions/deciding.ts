@@ -84,7 +84,8 @@ export class Deciding<Redo> implements DeciderHost<Redo> {
 
   isOverdue(id: string, entry?: Entry): boolean {
     const { until = Number.POSITIVE_INFINITY } = entry?.state === 'granted' ? entry : {};
-    const { since = this.#now } = this.#states.get(id) ?? {};
+    const known = this.#states.get(id);
+    const since = known !== undefined && known.state === entry?.state ? known.since : this.#now;
     return this.#now - since >= GRANT_MS || toTimestamp(this.#parts.engine.replica.clock.wall) >= until;
   }
 

@@ -126,7 +126,10 @@ export class Decider<Redo> {
       const claims = (entry.keys ?? []).map((key): Claim => `${WRITES}${key}`);
       held.add(claims, 'a duplicate of an earlier write to the same key is still being undone');
     } else if (entry.state === 'granted' || entry.state === 'taken') {
-      const isStuck = request.redo === undefined ? this.#host.stateOf(request) !== 'running' : entry.state === 'taken';
+      const isStuck =
+        request.redo === undefined
+          ? this.#host.stateOf(request) !== 'running'
+          : entry.state === 'taken' && this.#host.isOverdue(entry.id, entry);
       const obstacle = `only ${request.node} can finish an earlier write to the same data: start that node, or evict it`;
       held.add(request.claims, isStuck ? obstacle : '');
     }
