@@ -5,7 +5,11 @@ import { AutomaticFailover } from '../../../src/node/primary/automatic-failover.
 it('a seed whose region becomes known before the first lease counts once for the majority', () => {
   const rows = [];
   const membership = { table: { all: () => rows }, savedMembers: { expected: [] } };
-  const host = { replicator: { membership, inquiries: {} }, endpoints: { seeds: () => [{ synced: false }] } };
+  const host = {
+    replicator: { membership, inquiries: {} },
+    waits: { unmetSeeds: () => ['seed'] },
+    decisions: { electOutside: () => undefined },
+  };
   const failover = new AutomaticFailover(host, { all: () => [] }, { name: 'us' }, { region: 'us' });
   const majorities = ['eu', 'ap', 'sa'].map((region, i) => {
     rows.push({ node: region, region, protocol: PROTOCOL, state: 'active' });
