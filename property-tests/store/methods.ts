@@ -79,6 +79,7 @@ const INTERNAL = [
   'deleteConsumer',
   'setForClient',
   'updateForClient',
+  'claimsOf',
 ];
 
 function isInternal(name: string): boolean {

@@ -89,6 +89,8 @@ function isExplained(world: World, { code, message }: MerganserError, from: numb
   const { incidents, plan } = world;
   if (['INSUFFICIENT_RIGHTS', 'NOT_FOUND'].includes(code)) return true;
   if (code === 'OUT_OF_MEMORY') return excuse(world, 'full', world.mayHaveBeenFull(from));
+  // The node with the client's earlier write may have been lost long ago.
+  if (code === 'WRITES_MISSING') return world.faults.length > 0;
   // A machine that loses power closes no connection, so an idle client learns of it only from its heartbeat.
   const graceMs = code === 'TIMEOUT' && incidents.hasCrashSince(from - SILENCE_MS) ? SILENCE_MS : MAX_BACKOFF_MS;
   const isUnsettled = world.wasUnsettled({ from: from - graceMs, until: Infinity });

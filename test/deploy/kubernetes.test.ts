@@ -102,7 +102,7 @@ it('the chart starts nodes that find each other, and pods that meet the restrict
   const settings = ['--set', 'region=eu', '--set', 'settings.grace=20s', '--set', 'settings.ttl={session:=30m,x=1s}'];
   const join = ['--set', 'join={wss://us.example:7400}'];
   const { stdout, stderr } = await helm('install', 'db', CHART, '--namespace', 'shop', ...settings, ...join);
-  expect([stdout, stderr]).toEqual([expect.stringContaining('2 nodes of the region eu are starting'), '']);
+  expect([stdout, stderr]).toEqual([expect.stringContaining('3 nodes of the region eu are starting'), '']);
   const { node } = readSettings({}, await environmentOf('db-merganser'));
   const first = 'ws://db-merganser-0.db-merganser-nodes.shop.svc:7400/peer';
   expect(node).toMatchObject({
