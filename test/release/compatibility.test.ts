@@ -63,9 +63,7 @@ describe.each(['1', '4'])('with --partitions %s, a node', (partitions) => {
       const file = join(await aFolder(), write);
       const { url } = await aServer(PROGRAM);
       expect(await run([write, file, '--at', old.url])).toMatchObject({ code: 0 });
-      // An import fails after the other keys, because it skips the bounded counter.
-      const skipped = { code: 1, out: expect.stringContaining('1 keys: account') };
-      expect(await run([read, file, '--at', url])).toMatchObject(read === 'restore' ? { code: 0 } : skipped);
+      expect(await run([read, file, '--at', url])).toMatchObject({ code: 0 });
       const db = await aClient(url);
       await expectSamples(db, url);
       expect(await db.bounded('account').value()).toBe(read === 'restore' ? 100 : 0);

@@ -286,7 +286,7 @@ export class KeyCopy {
   /** Without the option `bounded`, only a restore writes one, and only if it is missing under its own name. */
   *#addBounded(line: Line): Steps<void> {
     const [store, { key, expireAt }] = [this.#store, line];
-    const { add, bounded, dryRun, history, replace } = this.#options;
+    const { add, bounded, dryRun, history, replace, to } = this.#options;
     const current = yield* this.#begin(line);
     const { isNew, mark } = current;
     [current.lines, current.digest] = [1, nextDigest('', line)];
@@ -302,7 +302,9 @@ export class KeyCopy {
     if (replace === true && isBounded && store.bounded(key).value() === line.value) return void this.#counts.existing++;
     if (bounded !== true && !(isNew && history !== undefined)) {
       this.#counts.omitted++;
-      return this.refuse(key, 'NOT_ALLOWED');
+      // A plain import only counts it, so that every export opens. A move must not go on to erase it.
+      const isPlain = add !== true && replace !== true && to === undefined && history === undefined;
+      return isPlain ? undefined : this.refuse(key, 'NOT_ALLOWED');
     }
     try {
       if (dryRun !== true)

@@ -84,14 +84,7 @@ it('an export of every type can be imported, and exported again with the same re
     ],
   });
   const summary = await importKeys(other, bytesOf(text), MERGE);
-  expect(summary).toEqual({
-    imported: lines.length - 3,
-    existing: 0,
-    expired: 0,
-    omitted: 3,
-    refused: 1,
-    refusedKeys: ['bounded'],
-  });
+  expect(summary).toEqual({ imported: lines.length - 3, existing: 0, expired: 0, omitted: 3 });
   const left = text.split('\n').filter((line) => !/"type":"(gauge|presence|bounded)"/.test(line));
   expect((await exported(other)).split('\n')).toEqual(left);
   expect(other.unique('unique').count()).toBe(db.unique('unique').count());
@@ -210,7 +203,12 @@ it('a trial checks all lines and changes nothing', async () => {
   const trial = { replace: true, dryRun: true };
   const summary = await importKeys(other, bytesOf(await exported(db)), trial);
   const lists = { addedKeys: expect.arrayContaining(['doc', 'window']), replaced: 1, replacedKeys: ['counter'] };
-  expect(summary).toEqual({ ...(await importKeys(store('c'), bytesOf(await exported(db)), MERGE)), ...lists });
+  const refusal = { refused: 1, refusedKeys: ['bounded'] };
+  expect(summary).toEqual({
+    ...(await importKeys(store('c'), bytesOf(await exported(db)), MERGE)),
+    ...lists,
+    ...refusal,
+  });
   expect([other.digest(), other.dot, other.keys()]).toEqual([...before, ['counter']]);
   await expect(importKeys(other, bytesOf('{"key":"k","type":"set","value":[5]}'), trial)).rejects.toThrow('line 1: ');
 });
