@@ -41,7 +41,11 @@ async function startMerganser(data: string): Promise<Subject> {
       const version = await db.version(key);
       return () => db.transaction((tx) => tx.register(key).set('value'), { if: { [key]: version } });
     },
-    leader: async () => (await cluster.region('us').status()).decisions?.decider?.slice(0, 2) as Region,
+    async leader() {
+      const response = await fetch(`${cluster.region('us').url}/status`);
+      const { decisions } = (await response.json()) as { decisions: { decider: string } };
+      return decisions.decider.slice(0, 2) as Region;
+    },
     async stop() {
       await Promise.all(clients.map((db) => db.close()));
       await cluster.stop();
