@@ -86,6 +86,7 @@ export class StoredRecords<Redo> implements Records<Entry> {
   }
 
   #refresh(): void {
+    if (this.#changed.size === 0) return;
     for (const name of this.#changed) {
       const versions = this.#store.reservedRegister(name).values();
       const [map, key, value] = name.startsWith(REQUEST)

@@ -73,7 +73,7 @@ function compareVotes(a: Vote, b: Vote): number {
 }
 
 function highest<T>(items: readonly T[], compare: (a: T, b: T) => number): T | undefined {
-  return items.toSorted(compare).at(-1);
+  return items.length < 2 ? items[0] : items.toSorted(compare).at(-1);
 }
 
 export function isQuorum({ voters, next }: Config, counts: (node: string) => boolean): boolean {
