@@ -152,6 +152,30 @@ it.each([
     expect([store.register('k').get(), store.counter('after').value()]).toEqual([value, 1]);
 });
 
+it.each([0, 300, 20_000])('an edit that outlives a deletion gets a concurrent expiry, %i ms late', (delay) => {
+  const { lab, nodes, bytesOf } = aCluster(3);
+  const [us, eu, ap] = nodes;
+  bytesOf(() => us.store.register('k').set('abc'));
+  for (const other of [eu, ap]) lab.cut(us, other);
+  run(us, 'setrange', 'k', 1, 'x');
+  eu.store.delete('k');
+  ap.store.expire('k', '1h');
+  lab.run(delay);
+  for (const other of [eu, ap]) lab.link(us, other);
+  lab.wait(11_000);
+  for (const node of nodes) expect(stateOf(node)).toEqual(['axc', expect.closeTo(3_580_000, -5)]);
+});
+
+it('a new expiry that has met a deletion leaves nothing, once all nodes have both', () => {
+  const { lab, nodes, bytesOf } = aCluster(3);
+  const [us, eu, ap] = nodes;
+  bytesOf(() => us.store.register('k').set('abc'));
+  eu.store.delete('k');
+  ap.store.expire('k', '1h');
+  lab.wait(20_000);
+  expect(nodes.map(({ store }) => store.replica.cells.cellsOfKey('k'))).toEqual([[], [], []]);
+});
+
 it('an edit that was rolled back does not describe the write that gets its dot', () => {
   const { nodes, messages, bytesOf } = aCluster();
   const [us, eu] = nodes;
@@ -204,10 +228,7 @@ it.each(seeds(6))('three regions end as they do without patches (seed %i)', (see
         ];
         const touches = [() => node.store.expire(key, 3_600_000 + random.below(1000)), () => node.store.persist(key)];
         const removals = [set, () => node.store.delete(key)];
-        // A new expiry is cleaned up if a removal of its value arrives well before the edit that keeps the value. That
-        // depends on the timing, which a NACK changes.
-        const others = hasOneWriter ? [...touches, ...removals] : [touches, removals][round % 2];
-        random.pick(node.store.type(key) ? [...edits, ...others] : [set])();
+        random.pick(node.store.type(key) ? [...edits, ...touches, ...removals] : [set])();
       }
       lab.wait(11_000);
       const [first, ...others] = nodes.map((node) => [stateOf(node, 'k'), stateOf(node, 'l')]);

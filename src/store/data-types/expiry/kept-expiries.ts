@@ -18,8 +18,9 @@
  * Cost: one further write per deletion of a key with an expiry, and the expiry's cell until all members have the deletion.
  */
 import { NEVER } from '../../../base/expiry-time.js';
-import { NO_SLOT } from '../../../crdt/memory/slots.js';
+import { isActorKind, NO_SLOT } from '../../../crdt/memory/slots.js';
 import { mayTakeExpiryOfReplaced } from '../../../crdt/register/register-carried.js';
+import { ORPHANED } from '../../../crdt/register/register-expiry.js';
 import { register } from '../../../crdt/register/register.js';
 import {
   dropKept,
@@ -88,7 +89,18 @@ export class KeptExpiries {
     const { cells, expiryIndex } = this.#access.replica;
     if (cells.tag(expiryCell) === expiry.tag)
       return this.#restored.size > 0 && this.#restored.has(cells.name(expiryCell));
+    if (expiryIndex.timeOf(expiryCell) === ORPHANED && this.#mayGetSurvivor(expiryCell)) return true;
     return expiryIndex.kept.size > 0 && cells.cellsWithNameOf(expiryCell).some((cell) => expiryIndex.kept.has(cell));
+  }
+
+  /** Whether an edit may still arrive that outlives the deletion of a register. Its orphaned touch would then apply. */
+  #mayGetSurvivor(cell: number): boolean {
+    const { cells, slots } = this.#access.replica;
+    const isSettled = this.#testOfSettled();
+    for (let slot = cells.head(cell); slot !== NO_SLOT; slot = slots.next(slot))
+      if (isActorKind(slots.actor(slot)) && !isSettled(cell, { actor: slots.actor(slot), dot: slots.dot(slot) }))
+        return true;
+    return false;
   }
 
   /** Call it in each step in which no large frame is being merged. @param now of a monotonic clock */
