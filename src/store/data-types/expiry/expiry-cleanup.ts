@@ -39,6 +39,7 @@ import { NEVER } from '../../../base/expiry-time.js';
 import { finish, type HasTime, ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
 import { bounded } from '../../../crdt/bounded/bounded.js';
 import { expiry, isPermanent } from '../../../crdt/scalars/expiry.js';
+import { ORPHANED } from '../../../crdt/register/register-expiry.js';
 import * as registers from '../../../crdt/register/register.js';
 import type { Access } from '../../writes/access.js';
 import { EXPIRED, NO_CELL } from '../../replica/cells/cells.js';
@@ -260,7 +261,9 @@ export class ExpiryCleanup {
     const mayRemove =
       isPastEverywhere && !this.#access.isFenced && isOwnTask && !this.#keptExpiries.holdsBack(expiryCell);
     const leastMs = isOwnTask ? FIRST_RETRY_MS : FOREIGN_RETRY_MS;
-    const retryMs = Math.min(Math.max(leastMs, ageMs * RETRY_SHARE_OF_AGE), this.#maxRetryMs);
+    // An orphan has no age, and waits only for acknowledgements.
+    const waitedMs = expiresAt === ORPHANED && this.#replica.cluster.isLinkedToAll() ? 0 : ageMs;
+    const retryMs = Math.min(Math.max(leastMs, waitedMs * RETRY_SHARE_OF_AGE), this.#maxRetryMs);
     if (!mayRemove) return expiryIndex.retryAfter(expiryCell, retryMs);
     this.#lastProgressAt = now;
     if (cells.isChild(expiryCell)) return removeRemains(this.#access, expiryCell);
