@@ -70,14 +70,15 @@ export class Decisions<Redo> {
   #hasFinished = false;
   /** Set while the cluster needs a decider outside this region. */
   #lostRegion: string | undefined;
-  /** The member table at the last step, if that has left nothing to do. */
+  /** The member table at the last step, if that has left nothing to do and no record has changed since. */
   #idleAt: number | undefined;
 
   constructor(host: DecisionsHost, redoer: Redoer<Redo>, log: NodeLog) {
     const { engine, replicator } = host;
     this.#host = host;
     this.#log = log;
-    const records = (this.#records = new StoredRecords(engine, () => host.save()));
+    const wake = (): void => void (this.#idleAt = undefined);
+    const records = (this.#records = new StoredRecords(engine, () => host.save(), wake));
     const electorate = (this.#electorate = new Electorate(host));
     this.#requester = new Requester(engine, records);
     this.#deciding = new Deciding({ engine, replicator, electorate, records, redoer });
@@ -165,7 +166,7 @@ export class Decisions<Redo> {
     const [records, requester] = [this.#records, this.#requester];
     this.#electorate.update(now);
     const isNeeded = requester.isBusy || this.#lostRegion !== undefined;
-    if (!isNeeded && (records.isEmpty || (this.#idleAt === hash && !records.hasChanged))) return;
+    if (!isNeeded && (records.isEmpty || this.#idleAt === hash)) return;
     if (engine.isFenced) return this.stop();
     // Half a frame could show a vote without the board that its voter had.
     if (!this.#hasJoined || engine.replica.overlay !== undefined)
@@ -185,7 +186,8 @@ export class Decisions<Redo> {
     const hasWork = this.#campaign(now);
     this.#decide(now);
     this.#vote();
-    this.#idleAt = hasWork || consensus.isWaitingForDisk || records.requests.size > 0 ? undefined : hash;
+    const isIdle = !hasWork && !consensus.isWaitingForDisk && records.requests.size === 0 && engine.dot === dot;
+    this.#idleAt = isIdle ? hash : undefined;
     if (engine.dot === dot) return;
     driver.requestAcks();
     driver.wake(0);

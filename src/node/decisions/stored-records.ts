@@ -17,21 +17,19 @@ export class StoredRecords<Redo> implements Records<Entry> {
   readonly #requests = new Map<string, Request<Redo>>();
   readonly #changed = new Set<string>();
 
-  constructor(store: Engine, save: () => () => boolean) {
+  constructor(store: Engine, save: () => () => boolean, onChange: () => void) {
     this.#store = store;
     this.save = save;
     store.watchReservedNames(PREFIX.slice(0, 3), (name) => {
-      if (name.startsWith(PREFIX)) this.#changed.add(name);
+      if (!name.startsWith(PREFIX)) return;
+      this.#changed.add(name);
+      onChange();
     });
   }
 
   /** Whether the cluster has never needed a decision, as far as this node knows. */
   get isEmpty(): boolean {
     return this.#changed.size + this.#versions.size + this.#requests.size === 0;
-  }
-
-  get hasChanged(): boolean {
-    return this.#changed.size > 0;
   }
 
   get requests(): ReadonlyMap<string, Request<Redo>> {

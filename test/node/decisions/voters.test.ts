@@ -46,6 +46,18 @@ it('a cluster writes nothing for decisions before the first one, and between the
   expect(cluster.node('us').status().decisions).toEqual({ voters: ALL, decider: 'eu' });
 });
 
+it('an idle decider answers a request although its status is read just as that arrives', async () => {
+  const cluster = await regions(ALL);
+  await claim(cluster.client('eu'), 'a');
+  const decider = cluster.node('eu');
+  const { decisions, engine } = decider.parts;
+  await expect.poll(() => decisions.isBusy).toBe(false);
+  await cluster.converged();
+  engine.watchReservedNames('dec', () => void decider.status());
+  expect(await outcomeOf(claim(cluster.client('us'), 'b'))).toBe('done');
+  expect(decider.status().decisions?.decider).toBe('eu');
+});
+
 it('the majority goes on without its decider, which then votes again', async () => {
   const cluster = await regions(ALL);
   await claim(cluster.client('eu'), 'a');
