@@ -11,7 +11,7 @@ export async function settle(world: World): Promise<void> {
     if (world.plan.isUnattended !== true) resetLost(world);
     excuse(world, 'diverged', hasDiverged(world));
     if (world.faults.includes('snapshot')) resetForgotten(world);
-    return findUnsettled(world);
+    return findUnsettled(world) ?? findUnevicted(world);
   });
   for (const period of world.unsettled) period.until = Math.min(period.until, world.loop.now);
 }
@@ -53,6 +53,14 @@ export function converge(world: World): Promise<void> {
       }
     return undefined;
   });
+}
+
+/** A destroyed machine counts as down only after some seconds. Until its eviction, it may be a voter that is needed. */
+function findUnevicted({ faults, loop, plan, processes, running }: World): string | undefined {
+  if (plan.isUnattended === true || !faults.includes('destroy')) return undefined;
+  const members = running.flatMap((one) => loop.inspect(one, () => one.node?.members() ?? []));
+  const gone = members.find(({ node, state }) => !processes.has(node) && !['evicted', 'left'].includes(state));
+  return gone && `${gone.node} is gone, but ${gone.state}`;
 }
 
 /** Evicts the nodes that will not return, as an operator would. */
