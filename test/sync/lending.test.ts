@@ -1,8 +1,9 @@
 /** Tests how rights move between regions in the background: before they are needed, from the richest reachable region, and as rarely as possible. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { extent } from '../../property-tests/runs.js';
 import * as type from '../../src/crdt/bounded/bounded.js';
 import type { Bounded } from '../../src/store/data-types/handles/bounded.js';
+import { Rebalancer } from '../../src/store/writes/escrow/rebalancer.js';
 import { QUIET_AFTER_MS } from '../../src/store/writes/escrow/rights-policy.js';
 import { Lab, type LabNode } from './lab.js';
 
@@ -68,6 +69,17 @@ function dots(nodes: readonly LabNode[]): number {
 describe.each(['in one region', 'across regions'])('%s', (place) => {
   const areRegions = place === 'across regions';
   const regions = (paidIn: Deposits) => linkedNodes(paidIn, areRegions);
+
+  it('a small debit of a large balance is examined once at each node, and once more when its use has ended', () => {
+    const { lab, nodes } = regions({ us: 1_000_000, eu: 0 });
+    lab.run(QUIET_AFTER_MS);
+    const rebalances = vi.spyOn(Rebalancer.prototype, 'rebalance');
+    accountAt(nodes[0] as LabNode).decrement(100);
+    lab.run(2 * QUIET_AFTER_MS);
+    const settled = rebalances.mock.results.map(({ value }) => value.isSettled);
+    rebalances.mockRestore();
+    expect(settled).toEqual([false, true, true]);
+  });
 
   describe('a region that needs rights of others', () => {
     it('is refused at first unless it has an advance, and later requests rights before it needs them', () => {

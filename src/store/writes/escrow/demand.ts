@@ -49,6 +49,11 @@ export class Demand {
     return this.recentUse > 0 || this.hasRefused;
   }
 
+  /** When `recentUse` drops to 0 at the latest, without further operations. */
+  get idleAt(): number {
+    return this.#spentAt + IDLE_MS;
+  }
+
   get hasRefused(): boolean {
     return this.#refusals !== undefined;
   }
@@ -105,7 +110,7 @@ export class Demand {
     this.#updatedAt = now;
     this.recentUse = this.recentUse * Math.exp(-elapsedMs / USE_MS) + this.#spentSinceUpdate;
     this.#spentSinceUpdate = 0;
-    if (this.recentUse < MIN_USE || now - this.#spentAt >= IDLE_MS) this.recentUse = 0;
+    if (this.recentUse < MIN_USE || now >= this.idleAt) this.recentUse = 0;
     for (const [n, refusedAt] of this.#refusals ?? []) if (now - refusedAt > REFUSED_MS) this.#refusals?.delete(n);
     if (this.#refusals?.size !== 0) return;
     this.#refusals = undefined;
