@@ -68,3 +68,18 @@ it('has a digest for a counter whose sum since a reset is not a safe integer', (
   lab.run(100);
   expect(a.store.digest()).toBe(b.store.digest());
 });
+
+it('versions keep their values, because clients and nodes of other releases compare them', () => {
+  const db = new Engine({ node: 'a', incarnation: 1, clock: () => 1_700_000_000_000 });
+  const versions = [1, 2, 3, 4, 70_001].map((length) => {
+    db.register('k').set(Uint8Array.from({ length }, (_, i) => 255 - i));
+    return db.version('k');
+  });
+  expect(versions).toEqual([
+    '8a6abe3707f2df1f',
+    '4e5809f02d47d063',
+    '79875ef42e23e855',
+    '1b360abd06429464',
+    '06315b63b4086762',
+  ]);
+});

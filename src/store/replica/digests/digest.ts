@@ -16,7 +16,7 @@ import type { Crdt } from '../../../crdt/crdt.js';
 import { NO_SLOT } from '../../../crdt/memory/slots.js';
 import { canonicalField } from '../../../crdt/row/row-registers.js';
 import { fieldPathsOf, writePathOf } from '../cells/cell-path.js';
-import { hashBytes } from '../indexes/key-index.js';
+import { beginHash, finishHash, hashWord } from '../indexes/key-index.js';
 import type { Replica } from '../replica.js';
 
 /** Seeds of the two halves of a digest. */
@@ -129,25 +129,39 @@ function* hashWhileEncoding(replica: Replica, cell: number, encoding: Steps<void
 function consumeBlocks(encoded: Writer, seeds: Digest): Digest {
   const { buffer, length } = encoded;
   if (length <= BLOCK_BYTES) return seeds;
-  let { high, low } = seeds;
+  let digestSoFar = seeds;
   let at = 0;
-  for (; length - at > BLOCK_BYTES; at += BLOCK_BYTES) {
-    high = hashBytes(buffer, at, BLOCK_BYTES, high);
-    low = hashBytes(buffer, at, BLOCK_BYTES, low);
-  }
+  for (; length - at > BLOCK_BYTES; at += BLOCK_BYTES) digestSoFar = hashRange(encoded, at, BLOCK_BYTES, digestSoFar);
   // Move the remaining bytes to the front: empty the writer, and append them again.
   encoded.restart();
   encoded.rest(buffer.subarray(at, length));
-  return { high, low };
+  return digestSoFar;
+}
+
+/** `hashBytes` with each of the two seeds, in one pass. The processor computes both halves side by side. */
+function hashRange({ view }: Writer, start: number, length: number, seeds: Digest): Digest {
+  const end = start + length;
+  let high = beginHash(length, seeds.high);
+  let low = beginHash(length, seeds.low);
+  let at = start;
+  for (; at + 4 <= end; at += 4) {
+    const word = view.getInt32(at, true);
+    high = hashWord(high, word);
+    low = hashWord(low, word);
+  }
+  if (at === end) return { high: finishHash(high), low: finishHash(low) };
+  let last = 0;
+  for (let shift = 0; at < end; at++, shift += 8) last |= view.getUint8(at) << shift;
+  return { high: finishHash(hashWord(high, last)), low: finishHash(hashWord(low, last)) };
 }
 
 /** Consumes the leading blocks of `encoded`, appends the last block to `path`, and hashes the two together. */
 function finishDigest(path: Writer, encoded: Writer, seeds: Digest): MeasuredDigest {
   const bytes = encoded.length;
-  const { high, low } = consumeBlocks(encoded, seeds);
+  const ofBlocks = consumeBlocks(encoded, seeds);
   path.bytes(encoded.buffer.subarray(0, encoded.length));
-  const { buffer, length } = path;
-  return { high: hashBytes(buffer, 0, length, high), low: hashBytes(buffer, 0, length, low), bytes };
+  const { high, low } = hashRange(path, 0, path.length, ofBlocks);
+  return { high, low, bytes };
 }
 
 /** Digest of the whole replica, as 16 hex digits. It blocks until all cells are read; exact-digest.ts can pause. */
