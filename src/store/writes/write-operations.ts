@@ -34,21 +34,16 @@ const METHODS = new Map<number | string, string>(
 /** Returns each different operation as a text, with the sum of its amounts. The texts enter stored hashes. */
 export function amountsByOperation(operations: readonly WriteOperation[]): Map<string, number> {
   const amounts = new Map<string, number>();
-  // `flatMap` is slow, and few writes need it.
-  const single = operations.some(({ fields }) => fields !== undefined) ? operations.flatMap(forEachField) : operations;
-  for (const { code, key, name, element, amount = 0 } of single) {
+  const add = (text: string, n: number): unknown => amounts.set(text, (amounts.get(text) ?? 0) + n);
+  for (const { code, key, fields, name, element, amount = 0 } of operations) {
     const method = METHODS.get(code) ?? code;
     const adding = method === 'decrement' ? 'increment' : method;
     const n = method === 'decrement' ? -amount : amount;
-    const text = JSON.stringify([adding, n < 0, key, name ?? element, name === undefined ? undefined : element]);
-    amounts.set(text, (amounts.get(text) ?? 0) + n);
+    if (fields === undefined || fields.length === 0)
+      add(JSON.stringify([adding, n < 0, key, name ?? element, name === undefined ? undefined : element]), n);
+    else for (const field of fields) add(JSON.stringify([adding, false, key, field, undefined]), 0);
   }
   return amounts;
-}
-
-function forEachField(operation: WriteOperation): WriteOperation | WriteOperation[] {
-  const { code, key, fields = [] } = operation;
-  return fields.length === 0 ? operation : fields.map((name) => ({ code, key, name }));
 }
 
 /** Collects the keys and the operations of a function that writes through handles. */
