@@ -41,7 +41,7 @@ it('a read fails if its copy does not fit, and leaves nothing behind', () => {
   const db = storeWithRoom(0);
   const listeners = db.replica.onDrop.size;
   const snapshot = db.snapshot();
-  expect(code(() => snapshot.set('large'))).toBe('OUT_OF_MEMORY');
+  expect(code(() => snapshot.set('large').size())).toBe('OUT_OF_MEMORY');
   expect([db.replica.snapshotCopies.bytes, db.replica.onDrop.size]).toEqual([0, listeners]);
   expect(snapshot.counter('small').value()).toBe(1);
 });
@@ -51,7 +51,7 @@ it('a paused list keeps its copy against a later read, but not against data', ()
   const { snapshotCopies } = db.replica;
   const list = db.snapshotView().listInSteps('large', readPlainKey);
   while (typeof list.next().value !== 'object');
-  expect(code(() => db.snapshot().set('large'))).toBe('OUT_OF_MEMORY');
+  expect(code(() => db.snapshot().set('large').size())).toBe('OUT_OF_MEMORY');
   list.next();
   snapshotCopies.makeRoom(5 * MB);
   expect(snapshotCopies.bytes).toBe(0);

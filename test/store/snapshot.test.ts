@@ -1,6 +1,8 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { finish } from '../../src/base/steps.js';
+import { MapHandle } from '../../src/store/data-types/handles/map.js';
 import { Engine } from '../../src/store/engine.js';
+import { CellCopier } from '../../src/store/features/snapshots/cell-copier.js';
 import type { Snapshot } from '../../src/store/features/snapshots/snapshot.js';
 import { pair } from '../sync/lab.js';
 import { store } from './a-store.js';
@@ -252,5 +254,64 @@ describe('a snapshot', () => {
     expect(snapshot.keys('', { limit: 2 })).toEqual(['a', 'b']);
     expect(snapshot.keys('', { after: 'b', limit: 2 })).toEqual(['c', 'ä']);
     expect([snapshot.keys('b'), snapshot.keys('d'), snapshot.keys('', { limit: 0 })]).toEqual([['b'], [], []]);
+  });
+});
+
+describe('a large key of a snapshot', () => {
+  function largeKeys() {
+    const db = store();
+    const ids = Array.from({ length: 500 }, (_, i) => {
+      db.map('map').set(`e${i}`, { i });
+      db.set('set').add(`e${i}`);
+      db.sorted('sorted').set(`e${i}`, i);
+      db.list('list').append(i);
+      return db.list('list').range(i, i + 1)[0].id;
+    });
+    db.map('map').add('tags', 'a');
+    db.map('map').expire('e2', 5000);
+    const handlesOf = (source) => ['map', 'set', 'sorted', 'list'].map((type) => source[type](type));
+    const elementsOf = ([map, set, sorted, list]) => [
+      ['e1', 'e2', 'tags', 'new'].map((name) => [
+        ['get', 'has', 'type', 'ttl', 'expiryTime'].map((method) => map[method](name)),
+        [set.has(name), sorted.has(name), sorted.score(name)],
+      ]),
+      list.get(ids[1]),
+    ];
+    function change() {
+      for (const type of ['map', 'set', 'sorted']) db[type](type).delete('e1');
+      db.map('map').assign({ new: 1, e2: 2, tags: ['b'] });
+      db.set('set').add('new');
+      db.sorted('sorted').set('e2', -1);
+      db.list('list').set(ids[1], 'changed');
+    }
+    return { db, handlesOf, elementsOf, change };
+  }
+
+  it('is not copied for reads of single elements', () => {
+    const { db, handlesOf, elementsOf, change } = largeKeys();
+    const expected = elementsOf(handlesOf(db));
+    const snapshot = db.snapshot();
+    const copies = vi.spyOn(CellCopier.prototype, 'copyCellsNamed');
+    const early = handlesOf(snapshot);
+    change();
+    const results = [elementsOf(early), elementsOf(handlesOf(snapshot)), snapshot.open('set', 'set').has('e1')];
+    const wholeCopies = copies.mock.calls.length;
+    copies.mockRestore();
+    expect([...results, wholeCopies]).toEqual([expected, expected, true, 0]);
+  });
+
+  it('is copied as it was for any other call, and only then outlives the snapshot', () => {
+    const { db, handlesOf, change } = largeKeys();
+    const expected = db.map('map').entries();
+    const snapshot = db.snapshot();
+    const [map, set, sorted] = handlesOf(snapshot);
+    change();
+    expect([map.key, map instanceof MapHandle, map.size()]).toEqual(['map', true, 501]);
+    expect(() => sorted.set('e1', 0)).toThrow(code('READ_ONLY'));
+    expect(() => set.has(1)).toThrow(code('BAD_ARGUMENT'));
+    expect(() => snapshot.set('map').has('e1')).toThrow(code('TYPE_CONFLICT'));
+    snapshot.close();
+    expect([map.entries(), map.get('e1')]).toEqual([expected, { i: 1 }]);
+    expect(() => set.has('e1')).toThrow(code('SNAPSHOT_CLOSED'));
   });
 });

@@ -16,6 +16,7 @@ import { COLLECTION_READS, STORE_READS, readSnapshotRead } from '../../protocol/
 import { dataTypeOf } from '../../store/data-types/data-type.js';
 import type { Access } from '../../store/writes/access.js';
 import type { Engine } from '../../store/engine.js';
+import { ELEMENT_READS } from '../../store/features/snapshots/lazy-handles.js';
 import type { SnapshotView } from '../../store/features/snapshots/snapshot-view.js';
 import type { Timers } from '../runtime/timers.js';
 import { readSnapshotCollection } from './collections.js';
@@ -25,17 +26,11 @@ import { Listing } from '../../store/data-types/handles/listing.js';
 /** The measured memory of a snapshot, excluding its copies of changed cells, which have a separate budget. */
 const SNAPSHOT_BYTES = 6000;
 
-/** The reads whose result does not depend on the other elements of their key. */
 const READS_OF_ONE_ELEMENT: ReadonlySet<number> = new Set([
-  Op.map.get,
-  Op.map.has,
-  Op.map.type,
-  Op.map.ttl,
-  Op.map.expiryTime,
-  Op.set.has,
-  Op.sorted.has,
-  Op.sorted.score,
-  Op.list.get,
+  ...ELEMENT_READS.map.map((name) => Op.map[name]),
+  ...ELEMENT_READS.set.map((name) => Op.set[name]),
+  ...ELEMENT_READS.sorted.map((name) => Op.sorted[name]),
+  ...ELEMENT_READS.list.map((name) => Op.list[name]),
 ]);
 
 /** The number of snapshots that this process has taken; part of their ids. */

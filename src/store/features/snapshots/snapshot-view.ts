@@ -139,9 +139,25 @@ export class SnapshotView {
    * SNAPSHOT_CLOSED; OUT_OF_MEMORY if the copy does not fit.
    */
   accessTo(key: string): Access {
+    this.#checkKey(key);
+    return finish(this.accessInSteps(key));
+  }
+
+  /** Whether `readElementInSteps` would copy less than the whole key. Errors: BAD_KEY, KEY_TOO_LONG, SNAPSHOT_CLOSED. */
+  isReadByElements(key: string, tag: number): boolean {
+    this.#checkKey(key);
+    return this.#largeContainer(key, tag) !== undefined;
+  }
+
+  #checkKey(key: string): void {
     checkKey(key);
     this.present.replica.scope?.check(key);
-    return finish(this.accessInSteps(key));
+  }
+
+  /** The cell of a large container that has no copy yet. Errors: SNAPSHOT_CLOSED. */
+  #largeContainer(key: string, tag: number): number | undefined {
+    this.#images.checkOpen();
+    return this.#copyWith(key) === undefined ? this.#copier.largeContainer(key, tag) : undefined;
   }
 
   /** Like `accessTo`, in steps, for a key that is known to be valid. */
@@ -174,8 +190,7 @@ export class SnapshotView {
     element: string,
     read: Reader<Yield, Result>,
   ): Generator<Yield | typeof LATER | undefined, Result, undefined> {
-    this.#images.checkOpen();
-    const container = this.#copyWith(key) === undefined ? this.#copier.largeContainer(key, tag) : undefined;
+    const container = this.#largeContainer(key, tag);
     if (container === undefined) return yield* this.readInSteps(key, read);
     checkElement(element);
     if (this.#elementsCopy === undefined || !this.#hasRoom(this.#elementsCopy)) {
