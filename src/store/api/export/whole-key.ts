@@ -5,8 +5,7 @@ import { finish, listAll } from '../../../base/steps.js';
 import type { Access } from '../../writes/access.js';
 import { expiryTime } from '../../data-types/expiry/key-expiry.js';
 import type { PlainKey } from '../../data-types/formats/key-format.js';
-import { dataTypeOf } from '../../data-types/data-type.js';
-import { elementCopier } from './element-copy.js';
+import { copierOf } from './element-copy.js';
 import { markComplete, type StoreWithSteps } from './partial-key.js';
 import { checkSetting, newCheckOfParts, plainWrites, readPlainKey, withPresentSetting } from './plain-key.js';
 import { longWork } from '../../../base/long-work.js';
@@ -47,7 +46,8 @@ export function copyWholeKey(store: StoreWithSteps, access: Access, from: string
   const { replica } = access;
   for (const cell of replica.cells.cellsOfKey(from)) replica.resolveTree(cell);
   const type = access.typeOf(from);
-  const copyTo = type === undefined ? undefined : elementCopier(access, dataTypeOf(type).crdt.tag, from);
+  const copyTo = type === undefined ? undefined : copierOf(access, type, from);
+  // The other types have one cell. Their formats know their settings, and write the content as this node's own.
   if (type === undefined || copyTo === undefined)
     return writeWholeKey(store, access, to, readWholeKey(store, access, from));
   const expireAt = expiryTime(access, type, from);

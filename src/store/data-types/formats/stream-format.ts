@@ -39,6 +39,11 @@ export const streamFormat: KeyFormat<Stream> = {
 
 function* streamElements(stream: Stream): Batches<unknown> {
   yield* convertBatches(stream.listRange(0, stream.size()).batches(), ({ id, value }) => [id, toLazyJson(value)]);
+  yield* streamMetadata(stream);
+}
+
+/** The elements that are not entries. */
+export function* streamMetadata(stream: Stream): Batches<unknown> {
   const { last, deleted, removed } = stream.history();
   const isImplied = removed === 0 && deleted === FIRST_ID && last === (stream.last(1)[0]?.id ?? FIRST_ID);
   // Omit the history if the entries imply it. But an empty stream needs it, because an import without any element would
@@ -77,7 +82,7 @@ const STREAM_FIELDS = Object.fromEntries(
 );
 
 /** Imports an element that is not an entry. Its fields show which kind it is: see the table at `streamFormat`. */
-function writeStreamMetadata(stream: Stream, element: unknown): void {
+export function writeStreamMetadata(stream: Stream, element: unknown): void {
   if (!isPlainObject(element)) throw wrongArgument('an element of a stream must be a pair or an object', element);
   const { group: name, after, ...rest } = checkKnown(element, STREAM_FIELDS, 'field');
   if (name === undefined) {

@@ -2,9 +2,7 @@
 import { beforeEach, expect, it, vi } from 'vitest';
 import { markOf } from '../../../../src/base/databases.js';
 import { finish } from '../../../../src/base/steps.js';
-import { Listing } from '../../../../src/store/data-types/handles/listing.js';
-import { MapHandle } from '../../../../src/store/data-types/handles/map.js';
-import { SetHandle } from '../../../../src/store/data-types/handles/set.js';
+import { dataTypeOf } from '../../../../src/store/data-types/data-type.js';
 import { engineOf } from '../../../../src/store/engine.js';
 import type { Store } from '../../../../src/store/api/store.js';
 import { aNode, urlOf } from '../../nodes.js';
@@ -68,40 +66,71 @@ it('SWAPDB keeps two counters whose scales differ', async () => {
 const VALUES = ['text', 7, -0, null, { a: [1, 'é'] }, new Uint8Array([0, 255]), 'x'.repeat(1_100_000)];
 const valueAt = (i) => (i < VALUES.length ? VALUES[i] : VALUES[i % 6]);
 
-it.each<[string, (key: string, i: number) => void, boolean]>([
-  ['set', (key, i) => store.set(key).add(`é${i}`), true],
-  ['list', (key, i) => store.list(key).prepend(valueAt(i)), true],
-  ['sorted set', (key, i) => store.sorted(key).increment(`m${i}`, (i % 7) - 2.5), true],
+function addToStream(key, i) {
+  const id = store.stream(key).add(valueAt(i));
+  if (i % 5 === 3) store.stream(key).delete(id);
+  if (i !== 2) return;
+  store.stream(key).group('g').startAfter(id);
+  store.stream(key).group('g').assign(id, 'ann', 1000, 2);
+}
+
+function addMixedField(key, i) {
+  const map = store.map(key);
+  if (i % 4 === 0) map.set(`f${i}`, valueAt(i));
+  else if (i % 4 === 1) for (const tag of 'ab') map.add(`f${i}`, tag);
+  else map[i % 4 === 2 ? 'enable' : 'increment'](`f${i}`);
+  if (i % 3 === 0) map.expire(`f${i}`, '1h');
+}
+
+const WRITES: [string, (key: string, i: number) => void][] = [
+  ['set', (key, i) => store.set(key).add(`é${i}`)],
+  ['list', (key, i) => store.list(key).prepend(valueAt(i))],
+  ['sorted set', (key, i) => store.sorted(key).increment(`m${i}`, (i % 7) - 2.5)],
   [
     'map',
     (key, i) => (i % 9 === 8 ? store.map(key).increment(`f${i}`, i - 17) : store.map(key).set(`f${i}`, valueAt(i))),
-    true,
   ],
-  ['sorted set with infinity', (key, i) => store.sorted(key).set(`m${i}`, i || Infinity), false],
-  ['map with a set', (key, i) => (i === 5 ? store.map(key).add('tags', 'a') : store.map(key).set(`f${i}`, i)), false],
+  ['sorted set with infinity', (key, i) => store.sorted(key).set(`m${i}`, i || Infinity)],
+  ['map with a set', (key, i) => (i === 5 ? store.map(key).add('tags', 'a') : store.map(key).set(`f${i}`, i))],
   [
     'map with an expiring field',
     (key, i) => (store.map(key).set(`f${i}`, i), i === 5 && store.map(key).expire('f5', '1h')),
-    false,
   ],
-])('a copy of a large %s equals it, and replaces all of its target', async (_, write, isDirect) => {
-  for (let i = 0; i < 600; i++) write('source', i);
-  store.expire('source', '1h');
-  // The remains of fields of other types lie in the way.
-  for (let i = 0; i < 700; i++) store.map('copy')[i % 2 ? 'enable' : 'increment'](`f${i}`);
-  const contentOf = (key) =>
-    JSON.stringify(
-      engineOf(store)
-        .readWholeKey(key)
-        .map((part) => ({ ...part, key: '' })),
-    );
-  const expected = contentOf('source');
-  const batches = vi.spyOn(Listing.prototype, 'batches');
-  const types = vi.spyOn(MapHandle.prototype, 'type');
-  const additions = vi.spyOn(SetHandle.prototype, 'add');
-  const replies = [await call('COPY source copy REPLACE'), await call('RENAME source moved')];
-  const usesExport = [batches, types, additions].some(({ mock }) => mock.calls.length > 0);
-  vi.restoreAllMocks();
-  expect([...replies, usesExport, store.type('source')]).toEqual([1, 'OK', !isDirect, undefined]);
-  expect([contentOf('copy') === expected, contentOf('moved') === expected]).toEqual([true, true]);
+  ['map with all types of fields', addMixedField],
+  ['document', (key, i) => store.map(key).assign({ z: i, f1: 'text', [`n${i % 20}`]: valueAt(i % 6), a: null })],
+  ['stream', addToStream],
+  ['register', (key, i) => store.register(key).set(valueAt(i))],
+  ['estimate', (key, i) => store.unique(key).add(`${i}`)],
+  ['doc', (key, i) => i < 9 && store.doc(key).transact((doc) => doc.getText('body').insert(0, `${i}`))],
+];
+
+it.each(WRITES.flatMap(([name, write]) => [7, 600].map((size) => [name, size, write] as const)))(
+  'a copy of a %s after %i writes equals it, needs no export, and replaces all of its target',
+  async (_, size, write) => {
+    for (let i = 0; i < size; i++) write('source', i);
+    store.expire('source', '1h');
+    // The remains of fields of other types lie in the way.
+    for (let i = 0; i < 700; i++) store.map('copy')[i % 2 ? 'enable' : 'increment'](`f${i}`);
+    const contentOf = (key) =>
+      JSON.stringify(
+        engineOf(store)
+          .readWholeKey(key)
+          .map((part) => ({ ...part, key: '' })),
+      );
+    const expected = contentOf('source');
+    const imports = vi.spyOn(dataTypeOf(store.type('source')).format, 'write');
+    const replies = [await call('COPY source copy REPLACE'), await call('RENAME source moved')];
+    const usesExport = imports.mock.calls.length > 0;
+    vi.restoreAllMocks();
+    expect([...replies, usesExport, store.type('source')]).toEqual([1, 'OK', false, undefined]);
+    expect([contentOf('copy') === expected, contentOf('moved') === expected]).toEqual([true, true]);
+  },
+);
+
+it('a copy of a hash keeps the order of its fields, and omits those that have expired', async () => {
+  await call('HSET row z 1 y 2 b 3 a 4', 'HSET cells z 1', 'HSET cells y 2 b 3', 'HSET cells a 4');
+  await call('HEXPIRE cells 3600 FIELDS 1 y', 'HPEXPIRE cells 1 FIELDS 1 b');
+  await vi.waitFor(() => expect(store.map('cells').has('b')).toBe(false));
+  expect(String(await call('RENAME row first', 'HKEYS first'))).toBe('z,y,b,a');
+  expect(String(await call('RENAME cells second', 'HKEYS second'))).toBe('z,y,a');
 });
