@@ -39,8 +39,9 @@ export function lazyHandle(owner: { readonly view: SnapshotView }, type: TypeNam
   function call(name: PropertyKey, method: Method, operands: unknown[]): unknown {
     if (whole !== undefined || !reads.includes(name))
       return method.apply((whole ??= new Class(owner.view.accessTo(key), key)), operands);
-    // oxlint-disable-next-line require-yield
     function* read(access: Access): Steps<unknown> {
+      // The memory of the copy is checked between steps.
+      yield;
       return method.apply(new Class(access, key), operands);
     }
     return finish(owner.view.readElementInSteps(key, tag, operands[0] as string, read));

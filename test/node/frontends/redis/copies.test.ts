@@ -100,7 +100,7 @@ const WRITES: [string, (key: string, i: number) => void][] = [
   ['document', (key, i) => store.map(key).assign({ z: i, f1: 'text', [`n${i % 20}`]: valueAt(i % 6), a: null })],
   ['stream', addToStream],
   ['register', (key, i) => store.register(key).set(valueAt(i))],
-  ['estimate', (key, i) => store.unique(key).add(`${i}`)],
+  ['sketch', (key, i) => store.unique(key).add(`${i}`)],
   ['doc', (key, i) => i < 9 && store.doc(key).transact((doc) => doc.getText('body').insert(0, `${i}`))],
 ];
 
