@@ -91,6 +91,7 @@ const IN_THE_SDK: readonly Entry[] = [
       await db.presence('presence').leave('leased');
     },
   ],
+  ['elementVersion', 'version of an element', '1', 'map', (db) => db.version('map', { element: 'a' })],
   ['deletePrefix', 'deletePrefix', 'log n + k', 'key', (db) => db.deletePrefix('gone/')],
   ['waitFor', 'waitFor', '1', 'out', (db, _, { store }) => db.waitFor(store.token())],
   ['fresh', 'fresh', '1', 'out', (db) => db.fresh()],

@@ -11,12 +11,18 @@ export type Versions = Readonly<Record<string, string>>;
  */
 export type VersionCondition = readonly [key: string, version: string];
 
-/** 16 hexadecimal digits, or '0' for a key that must not exist. */
-const VERSION = /^(?:0|[0-9a-f]{16})$/;
+/** 16 hexadecimal digits, or '0' for a key that must not exist. That of an element continues with `/` and its name. */
+const VERSION = /^(?:0|[0-9a-f]{16})(?:$|\/)/;
 
 /** The version of a key that does not exist. */
 export const MISSING = '0';
 const LIST = /^(in|not):/;
+
+/** The element that a version is limited to, if any. */
+export function elementIn(version: string): string | undefined {
+  const [head] = VERSION.exec(version) ?? [];
+  return head?.endsWith('/') ? version.slice(head.length) : undefined;
+}
 
 /** Errors: as `checkVersions`. */
 export function checkCondition([key, expected]: VersionCondition): void {

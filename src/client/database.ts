@@ -300,10 +300,18 @@ export class Database extends KeyWrites {
   /**
    * The version of a key: a short text that changes with every visible change, and '0' if the key does not exist. Read
    * it before the value, and pass it to `transaction` as a condition. Rejects with BAD_ARGUMENT for a key with more
-   * than 1,000 elements or 4 MiB of content.
+   * than 1,000 elements or 4 MiB of content. With `element`, it covers only that element and whether the key exists.
    */
-  version(key: string, options?: CallOptions): Promise<string> {
-    return this.calls.readOfKey(Op.store.version, options, key);
+  version(key: string, options?: CallOptions & { readonly element?: string | undefined }): Promise<string> {
+    return this.calls.promised(() => {
+      const { element, ...limits } = checkKnown(options === undefined ? {} : options, {
+        element: true,
+        timeout: true,
+        signal: true,
+      });
+      if (element === undefined) return this.calls.read(Op.store.version, limits, checkKey(key));
+      return this.calls.read(Op.store.elementVersion, limits, element, checkKey(key));
+    });
   }
 
   /** With an id, it counts once. */

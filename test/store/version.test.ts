@@ -4,6 +4,56 @@ import { TYPE_NAMES } from '../../src/crdt/schema.js';
 import { pair } from '../sync/lab.js';
 import { store } from './a-store.js';
 
+describe('the version of an element', () => {
+  const WRITERS = {
+    map: (db, n) => db.map('k').set(`${n}`, n),
+    set: (db, n) => db.set('k').add(`${n}`),
+    sorted: (db, n) => db.sorted('k').set(`${n}`, n),
+    list: (db, n) => db.list('k').append(n),
+    stream: (db, n) => db.stream('k').append(n),
+  };
+
+  it.each(Object.keys(WRITERS).flatMap((type) => [3, 1100].map((size) => [type, size])))(
+    'of a %s with %i elements depends only on that element, and on the key being there',
+    (type, size) => {
+      const { lab, a, b } = pair();
+      const db = a.store;
+      for (let n = 0; n < size; n++) WRITERS[type](db, n);
+      const ids = { list: () => db.list('k').range(0, 1), stream: () => db.stream('k').last(1) };
+      const element = ids[type]?.()[0].id ?? '0';
+      const holds = (version) => () => db.transaction(() => undefined, { if: { k: version } });
+      const version = db.version('k', { element });
+      WRITERS[type](db, size);
+      lab.run(2000);
+      expect(b.store.version('k', { element })).toBe(version);
+      expect(holds(version)).not.toThrow();
+      db.open(type, 'k').delete(element);
+      expect(holds(version)).toThrow('has changed');
+      const absent = db.version('k', { element });
+      db.delete('k');
+      expect(holds(absent)).toThrow('has changed');
+    },
+  );
+
+  it('of a document is the same whether or not it is folded into a row', () => {
+    const db = store();
+    db.collection('c').set('1', { a: 1, b: 2 });
+    const version = db.version('c:1', { element: 'a' });
+    db.map('c:1').add('tags', 'red');
+    expect(db.version('c:1', { element: 'a' })).toBe(version);
+    db.map('c:1').set('a', 3);
+    expect(db.version('c:1', { element: 'a' })).not.toBe(version);
+  });
+
+  it('covers the whole key of a type without elements', () => {
+    const db = store();
+    db.register('k').set(1);
+    const version = db.version('k', { element: 'a' });
+    db.register('k').set(2);
+    expect(db.version('k', { element: 'a' })).not.toBe(version);
+  });
+});
+
 describe('the version of a key', () => {
   it.each(TYPE_NAMES)('of type %s changes with each write, and is 0 before the first', (type) => {
     const db = store();

@@ -52,6 +52,7 @@ export function hasPlan({ code }: Operation): boolean {
 
 const PLANS: Readonly<Record<number, (operation: Operation, count: number, isLive: boolean) => ReadPlan>> = {
   [Op.store.version]: planKeyOperand,
+  [Op.store.elementVersion]: planKeyOperand,
   [Op.store.ttl]: planKeyOperand,
   [Op.store.settings]: planKeyOperand,
   [Op.store.keys]: ({ value, n }, count) => ({

@@ -71,6 +71,7 @@ function checkKeys(permissions: Permissions, key: string, operation: Operation):
     case Op.store.settled:
       return checkSettled(permissions, operation);
     case Op.store.version:
+    case Op.store.elementVersion:
     case Op.store.ttl:
     case Op.store.settings:
       // `value` is the key.

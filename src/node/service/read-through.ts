@@ -30,6 +30,7 @@ export function loadFor(
     case Op.store.expire:
       return load(key);
     case Op.store.version:
+    case Op.store.elementVersion:
     case Op.store.ttl:
     case Op.store.settings:
       return load(value);

@@ -109,6 +109,13 @@ describe('a client of a node with a secret', () => {
     expect(values).toEqual([]);
   });
 
+  it('reads the version of an element only of a key that it may read', async () => {
+    const node = await aClosedNode();
+    const db = await aClient(urlOf(node), { token: await aToken(node, 'web', ['read:cart/*']) });
+    expect(await db.version('cart/a', { element: 'secret' })).toBe('0/secret');
+    await expect(db.version('secret', { element: 'cart/a' })).rejects.toMatchObject(NOT_ALLOWED('read:secret'));
+  });
+
   it('cannot name another key as the target of an operation whose operands are allowed', async () => {
     const node = await aClosedNode();
     node.store.register('secret').set('hidden');
