@@ -68,7 +68,8 @@ it('a board follows another region with a token that only reads its prefix, and 
   await page.getByText('Leave full screen').click();
   await look('phone', 390, 844);
 
-  await eu.close();
+  // With a member left, the board would soon continue there.
+  await Promise.all([us.close(), eu.close()]);
   await page.getByText(/^Not connected since/).waitFor();
   await look('stale', 1280, 720);
   expect([await figures('orders'), errors]).toEqual([['1,285'], []]);

@@ -1,8 +1,10 @@
 /** A board is green only while it knows that its figures are complete and within their thresholds. */
+import { once } from 'node:events';
 import { Redis } from 'ioredis';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { run } from '../cli/run.js';
-import { aClient, aFolder } from '../node/nodes.js';
+import { aClient, aFolder, atTheEnd, holdMessages } from '../node/nodes.js';
+import { aHolder, PARTITIONS, partitionsOf } from '../node/partitions/region.js';
 import { aBuiltNode, aProcess, sharedBrowser } from './console.js';
 
 const open = sharedBrowser();
@@ -85,6 +87,20 @@ it('a misspelt collection, prefix or field gives no data, but an empty selection
   await expect.poll(tab.tile('few')).toMatch('No data✕ below 1');
 });
 
+it('a gauge that the page has never found shows 0 without a tick, and one that has run empty is on target', async () => {
+  const tiles = [
+    { key: 'cals', type: 'gauge', alert: { above: 5 } },
+    { key: 'agents', type: 'gauge', alert: { below: 1 } },
+    { key: 'calls', type: 'gauge', alert: { above: 5 } },
+  ];
+  const { tab, store } = await aWall(tiles, (data) => data.gauge('calls').set(2));
+  await expect.poll(tab.tile('calls')).toMatch('2✓ on target');
+  store.gauge('calls').set(0);
+  await expect.poll(tab.tile('calls')).toMatch('0✓ on target');
+  await expect.poll(tab.tile('cals')).toMatch(/^cals 0[^✓]*no such key/);
+  await expect.poll(tab.tile('agents')).toMatch('0✕ below 1');
+});
+
 it('a misspelt condition gives no data in a large collection, and a remark keeps the tick', async () => {
   const [alert, period] = [{ above: 5 }, { time: 'at', span: '1h' }];
   const tiles = [
@@ -139,6 +155,27 @@ it('a wall is not on target while partitions are unserved', async () => {
   await tab.sees('without the keys of 8 partitions');
 });
 
+it('a wall is not on target while the partitions of another node lag', async () => {
+  const us = await aBuiltNode({ node: 'us-1', partitions: PARTITIONS, copies: 1, weight: 1 });
+  const [second, eu] = [await aHolder('us-2', us, { region: 'us' }), await aHolder('eu-1', us, { region: 'eu' })];
+  for (const node of [us, eu])
+    await expect.poll(() => node.status().partitions).toMatchObject({ isBalanced: true, nodes: [{}, {}, {}] });
+  const db = await aClient(us.url);
+  await db.collection('calls').set('1', { n: 1 });
+  await db.register('boards/wall').set(CALLS);
+  const tab = await open(us.url + WALL);
+  await expect.poll(tab.tile('Calls')).toMatch('1✓ on target');
+  const held = partitionsOf(second)
+    .copies()
+    .map(({ parts }) => holdMessages(parts.driver));
+  const release = () => held.splice(0).forEach((one) => one());
+  atTheEnd(release);
+  await tab.sees('without the latest writes of eu');
+  await expect.poll(tab.tile('Calls')).toMatch('1? may be incomplete');
+  release();
+  await expect.poll(tab.tile('Calls')).toMatch('1✓ on target');
+});
+
 it('a wall stays warned when its node restarts without the other regions', async () => {
   const options = { data: await aFolder(), node: 'us-1' };
   const us = await aBuiltNode(options);
@@ -178,6 +215,32 @@ it('a wall that is loaded after an eviction misses the evicted region', async ()
   await tab.sees('without the latest writes of eu');
   await expect.poll(tab.tile('Calls')).toMatch('1? may be incomplete');
   expect(await wasGreen()).toBe(false);
+});
+
+it('the notice of an eviction lasts an hour, also at a node that has restarted', async () => {
+  const flags = ['--region', 'us', '--node', 'us-1', '--data', await aFolder()];
+  let us = await aProcess(...flags);
+  const restartAfter = async (minutes) => {
+    // The journal has all earlier writes once this one is on the disk.
+    await run(['incr', 'restarts', '--durable', 'disk', '--at', us.url]);
+    us.child.kill('SIGKILL');
+    await once(us.child, 'exit');
+    vi.stubEnv('NODE_OPTIONS', `--import=data:text/javascript,{const{now}=Date;Date.now=()=>now()+${minutes}*6e4}`);
+    us = await aProcess(...flags).finally(() => vi.unstubAllEnvs());
+  };
+  const eu = await aProcess('--region', 'eu', '--node', 'eu-1', '--join', us.url);
+  for (const words of [
+    ['calls:1', 'n', '1'],
+    ['boards/wall', JSON.stringify(CALLS)],
+  ])
+    await run(['set', ...words, '--durable', '1', '--at', us.url]);
+  eu.child.kill('SIGKILL');
+  await restartAfter(120);
+  expect((await run(['evict', 'eu-1', '--yes', '--force', '--at', us.url])).code).toBe(0);
+  await restartAfter(170);
+  await (await open(us.url + WALL)).sees('without the latest writes of eu');
+  await restartAfter(185);
+  await expect.poll((await open(us.url + WALL)).tile('Calls')).toMatch('1✓ on target');
 });
 
 it('a wall is not green while its node gives no verdict', async () => {

@@ -41,6 +41,8 @@ export interface PartitionAdminPort extends PartitionOrders {
   decidingParts(): DecidingParts[];
   /** Adds the lag and the agreement of the copies to the node's peers. */
   peers(peers: readonly DialledPeer[]): DialledPeer[];
+  /** The regions and nodes whose latest writes are missing in the copies of other nodes that this region reads. */
+  missingAtHolders(): Promise<string[]>;
   /** Errors: PARTITION_UNAVAILABLE if the node has the only copy of a partition. */
   checkEviction(node: string): void;
 }

@@ -5,7 +5,12 @@
  * Cost: one look at each member.
  */
 import { compareUtf16 } from '../../base/text-order.js';
-import { endsWithApplication, hasLeftOrWasEvicted, type MemberRow } from '../membership/member-table.js';
+import {
+  endsWithApplication,
+  hasLeftOrWasEvicted,
+  type IncarnationId,
+  type MemberRow,
+} from '../membership/member-table.js';
 import type { Member } from '../membership/member.js';
 import type { Membership } from '../membership/membership.js';
 import type { PeerStatus } from '../peer-status.js';
@@ -21,23 +26,30 @@ export interface Coverage {
   readonly isStarting: boolean;
 }
 
+export interface Departure extends IncarnationId {
+  /** In milliseconds since 1970. */
+  readonly at: number;
+}
+
 /** Heartbeats come once a second, and report writes that are then still on their way. */
 const CURRENT_MS = 3000;
 /** News through another member take a question and an answer longer, and more time with each node in the question. */
 const RELAYED_MS = 2 * CURRENT_MS;
 const RELAYED_MS_PER_NODE = 250;
 /** An ended member is missed for so long, and then counts as removed on purpose. */
-const DEPARTED_MS = 3_600_000;
+export const DEPARTED_MS = 3_600_000;
 
 /**
  * Also makes the node ask its peers about the members to which it has no link.
  * @param peers with partitions, each has the worst progress of all copies at this node
+ * @param evictions those of the last `DEPARTED_MS`, which this process need not have seen
  * @param now by this node's monotonic clock
  * @param wall the same moment in milliseconds since 1970
  */
 export function missingWriters(
   { membership, inquiries }: { readonly membership: Membership; readonly inquiries: Inquiries },
   peers: readonly PeerStatus[],
+  evictions: readonly Departure[],
   now: number,
   wall: number,
 ): string[] {
@@ -51,7 +63,9 @@ export function missingWriters(
   if (size.isLarge && current.size > 0) for (const { node, state } of peers) if (state === 'remote') current.add(node);
   // A process whose end this node has not seen has ended after its start.
   const isLongGone = (row: MemberRow): boolean =>
-    hasLeftOrWasEvicted(row) && now - (table.endedAt(row.node) ?? now - (wall - row.incarnation)) > DEPARTED_MS;
+    hasLeftOrWasEvicted(row) &&
+    !evictions.some(({ node, incarnation }) => node === row.node && incarnation === row.incarnation) &&
+    now - (table.endedAt(row.node) ?? now - (wall - row.incarnation)) > DEPARTED_MS;
   const rows = [...table.all(), ...savedMembers.unmet].filter((row) => row.node !== own.node && !isLongGone(row));
   const covered = new Set([own.region, ...rows.filter(({ node }) => current.has(node)).map(({ region }) => region)]);
   const missing = rows.flatMap((row) => {

@@ -19,9 +19,11 @@ export function KeyTileView({ tile }: { readonly tile: KeyTile }): ReactNode {
   const { db } = useClient();
   // The settings stay while the node does not answer. Null stands for a missing key.
   const [settings, setSettings] = useState<KeySettings | null>();
+  const [wasFound, setFound] = useState(false);
   const { error } = useLive(
     async () => {
       const stored = await db.settings(tile.key);
+      if (stored !== undefined) setFound(true);
       setSettings((last) => {
         const type = last?.type ?? tile.type;
         return stored ?? (IDLE_TYPES.includes(type) ? { type: type as string } : null);
@@ -36,7 +38,8 @@ export function KeyTileView({ tile }: { readonly tile: KeyTile }): ReactNode {
   const misfit = misfitOf(tile, item.type);
   const subscribe = subscriptionOf(item, tile);
   if (subscribe !== undefined && misfit !== undefined) return <FigureTile tile={tile} error={misfit} />;
-  if (subscribe !== undefined) return <LiveFigure key={JSON.stringify(item)} tile={tile} subscribe={subscribe} />;
+  if (subscribe !== undefined)
+    return <LiveFigure key={JSON.stringify(item)} tile={tile} subscribe={subscribe} wasFound={wasFound} />;
   return (
     <WideTile tile={tile} error={misfit}>
       <CardContent key={item.type} item={item} choice={{ ...chooseRange([]), choose: () => undefined }} />
@@ -44,15 +47,23 @@ export function KeyTileView({ tile }: { readonly tile: KeyTile }): ReactNode {
   );
 }
 
-function LiveFigure({
-  tile,
-  subscribe,
-}: {
+interface LiveProps {
   readonly tile: KeyTile;
   readonly subscribe: Subscribe<number | string>;
-}): ReactNode {
+  readonly wasFound: boolean;
+}
+
+/** The node cannot tell an idle key from a misspelt one, so 0 is on target only once the page has found the key. */
+function LiveFigure({ tile, subscribe, wasFound }: LiveProps): ReactNode {
   const { value, error, isOld } = useSubscription(subscribe);
-  return <FigureTile tile={tile} period={periodText(tile)} value={value} error={error} data={isOld ? 'some' : 'all'} />;
+  const [hasCounted, setCounted] = useState(false);
+  if (!hasCounted && typeof value === 'number' && value !== 0) setCounted(true);
+  const data = wasFound || hasCounted ? (isOld ? 'some' : 'all') : 'idle';
+  return (
+    <FigureTile tile={tile} period={periodText(tile)} value={value} error={error} data={data}>
+      {data === 'idle' && <p className="note">no such key so far</p>}
+    </FigureTile>
+  );
 }
 
 function subscriptionOf(item: Item, { today, span = '' }: KeyTile): Subscribe<number | string> | undefined {

@@ -43,8 +43,11 @@ export function useSight(styles: readonly Style[]): { readonly now: number | und
 
 interface FigureProps extends Props {
   readonly value?: Shown;
-  /** `none` if nothing was counted that could have a value, and `some` if the figure may lack values. */
-  readonly data?: 'all' | 'some' | 'none';
+  /**
+   * `some` if the figure may lack values, `none` if nothing was counted that could have one, and `idle` if it is that of
+   * a missing key.
+   */
+  readonly data?: 'all' | 'some' | 'none' | 'idle';
 }
 
 export function FigureTile({ tile, period, error, children, value, data = 'all' }: FigureProps): ReactNode {
@@ -52,7 +55,7 @@ export function FigureTile({ tile, period, error, children, value, data = 'all' 
   const shown = shownValue(value, tile, now);
   const judged = verdictOn(shown, tile, isWhole && data === 'all');
   // An alarm stays without data: that nobody is logged in may be its very cause.
-  const verdict = data === 'none' && judged?.mood === 'unknown' ? undefined : judged;
+  const verdict = (data === 'none' || data === 'idle') && judged?.mood === 'unknown' ? undefined : judged;
   const text = data === 'none' ? 'No data' : figureText(shown, tile);
   return (
     <section className="tile" data-tile={tile.label} data-verdict={verdict?.mood}>

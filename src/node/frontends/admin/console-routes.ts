@@ -29,6 +29,8 @@ export interface ConsoleSource {
   memberUrls(): readonly string[];
   /** The regions and nodes whose latest writes this node lacks. */
   missingWriters(peers: NodeStatus['peers']): string[];
+  /** The same for the other nodes whose partitions this node's clients read. */
+  missingAtHolders(): Promise<readonly string[]>;
   status(): NodeStatus;
   activity(): Activity;
   /** The reason why no client can be served now. */
@@ -68,6 +70,16 @@ function coverageOf(source: ConsoleSource): Coverage {
   };
 }
 
+/** Shares a result among the calls of `COVERAGE_MS`. */
+function shared<T>(compute: () => T): () => T {
+  let known: { readonly at: number; readonly value: T } | undefined;
+  return () => {
+    if (known === undefined || performance.now() - known.at > COVERAGE_MS)
+      known = { at: performance.now(), value: compute() };
+    return known.value;
+  };
+}
+
 /** The folders and objects below a prefix that the permissions cover only in parts. */
 async function readableParts(store: ObjectStore, bucket: string, { prefixes, keys }: Readable): Promise<Listing> {
   const nameOf = (key: string): string => key.slice(permissionKey(bucket, '').length);
@@ -87,11 +99,13 @@ export function consoleRoutes(source: ConsoleSource): Hono<{ Bindings: HttpBindi
     return source.objectStore;
   };
   app.get('/permissions', (c) => c.json(permissionsOf(c.env).granted));
-  let known: { readonly at: number; readonly coverage: Coverage } | undefined;
-  app.get('/cluster', (c) => {
-    if (known === undefined || performance.now() - known.at > COVERAGE_MS)
-      known = { at: performance.now(), coverage: coverageOf(source) };
-    const cluster = { now: Date.now(), node: source.node, members: source.memberUrls(), coverage: known.coverage };
+  const [ownCoverage, missingAtHolders] = [shared(() => coverageOf(source)), shared(() => source.missingAtHolders())];
+  app.get('/cluster', async (c) => {
+    // Other nodes ask with `own`.
+    const elsewhere = c.req.query('own') === undefined ? await missingAtHolders() : [];
+    const own = ownCoverage();
+    const coverage = { ...own, missing: [...new Set([...own.missing, ...elsewhere])] };
+    const cluster = { now: Date.now(), node: source.node, members: source.memberUrls(), coverage };
     return c.json(cluster, 200, { 'cache-control': 'no-store' });
   });
   app.get('/activity', (c) => c.json(source.activity()));

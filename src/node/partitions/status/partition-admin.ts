@@ -17,6 +17,7 @@ import type { Copy } from '../copy.js';
 import type { Partitions } from '../partitions.js';
 import type { DecidingParts, PartitionAdminPort } from '../../assembly/partition-ports.js';
 import { type Figures, figuresOf, ownFigures, publishFigures } from './figures.js';
+import { missingAtHolders } from './holder-coverage.js';
 import { copyProblems, totalClients, totalMembers, totalPeers, totalStorage } from './totals.js';
 import type { Engine } from '../../../store/engine.js';
 import { describeProgress } from '../../assembly/status-progress.js';
@@ -88,6 +89,10 @@ export class PartitionAdmin implements PartitionAdminPort {
 
   peers(peers: readonly DialledPeer[]): DialledPeer[] {
     return totalPeers(peers, this.#partitions);
+  }
+
+  missingAtHolders(): Promise<string[]> {
+    return missingAtHolders(this.#partitions);
   }
 
   pause(isPaused: boolean): void {
