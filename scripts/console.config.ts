@@ -34,11 +34,21 @@ const documentation: Plugin = {
   },
 };
 
+/** Commander, and the texts of the commands that the prompt shares, import a few parts of Node.js. */
+const nodeStandIns: Plugin = {
+  name: 'node-stand-ins',
+  enforce: 'pre',
+  resolveId: (id, importer = '') =>
+    id.startsWith('node:') && /\/(?:node_modules\/commander|src\/cli)\//.test(normalizePath(importer))
+      ? normalizePath(resolve('src/console/prompt/node-stand-ins.ts'))
+      : undefined,
+};
+
 export default defineConfig({
   root: 'src/console',
   base: './',
   logLevel: 'warn',
-  plugins: [documentation],
+  plugins: [documentation, nodeStandIns],
   build: {
     outDir: '../../dist/console',
     emptyOutDir: true,

@@ -197,7 +197,10 @@ program
 
 program.commandsGroup('Read and write data:');
 
-for (const command of addDataCommands(program)) command.option(...atOption('any node of the cluster'));
+for (const command of addDataCommands(program, async (parsed) =>
+  (await import('./data/process-terminal.js')).performAlone(parsed),
+))
+  command.option(...atOption('any node of the cluster'));
 
 program
   .command('prompt')

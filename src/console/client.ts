@@ -2,7 +2,7 @@
 import { randomId } from '../client/connect-options.js';
 import { createClient, type Database } from '../client/index.js';
 import { CONSOLE_SESSION } from '../node/service/activity.js';
-import { accessToken } from './status.js';
+import { accessToken } from './token.js';
 
 const connections = new WeakMap<Database, number>();
 

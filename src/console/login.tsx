@@ -1,8 +1,9 @@
 /** The login form. The browser stores the token until the tab is closed, or on request a read-only one for good. */
-import { type ReactNode, useState } from 'react';
+import { type ReactNode, useEffect, useState } from 'react';
 import { Permissions, UNLIMITED } from '../node/access/permissions.js';
+import { forgetDrafts } from './editing/drafts.js';
 import { send } from './request.js';
-import { accessToken, keepToken, keepTokenOnScreen } from './status.js';
+import { accessToken, keepToken, keepTokenOnScreen } from './token.js';
 
 const RETRY_MS = 3000;
 
@@ -10,6 +11,7 @@ export function Login({ done }: { readonly done: (permissions: Permissions) => v
   const [token, setToken] = useState('');
   const [isKept, setKept] = useState(false);
   const [refusal, setRefusal] = useState(accessToken() === undefined ? '' : 'The node does not accept the token.');
+  useEffect(forgetDrafts, []);
   const tryToken = async (): Promise<void> => {
     const entered = token.trim();
     const permissions = await fetchPermissions(entered);

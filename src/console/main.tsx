@@ -9,11 +9,12 @@ import { consoleClient } from './client.js';
 import { ActivityTiles } from './activity-tiles.js';
 import { CollectionsPage } from './collections/collections-page.js';
 import { DataPage } from './data/data-page.js';
+import { forgetDrafts } from './editing/drafts.js';
 import { fetchPermissions, Login, reloadIfRefused } from './login.js';
 import { ObjectsPage } from './objects-page.js';
-import { PromptPage } from './prompt-page.js';
+import { PromptPage } from './prompt/prompt-page.js';
 import { MonitoredPage } from './status/monitored-page.js';
-import { accessToken, forgetToken } from './status.js';
+import { accessToken, forgetToken } from './token.js';
 import { ClientContext, useClient } from './ui/hooks.js';
 import { Notice } from './ui/notice.js';
 import { currentRoute, hrefOf, type Params } from './ui/route.js';
@@ -43,8 +44,7 @@ function onNavigation(listener: () => void): () => void {
 
 function logOut(): void {
   forgetToken();
-  // The drafts of boards belong to the token.
-  sessionStorage.clear();
+  forgetDrafts();
   location.reload();
 }
 

@@ -1,7 +1,7 @@
 /** The part of a node's status that the page shows, and the functions with which the page polls nodes. */
-import { MerganserError } from '../client/index.js';
 import type { PartitionsStatus } from '../sync/partitions/overview.js';
 import type { PeerStatus } from '../sync/peer-status.js';
+import { send } from './request.js';
 
 /** A peer's row in the status. */
 export interface Peer extends PeerStatus {
@@ -76,39 +76,15 @@ const SILENT_MS = 6_000;
 /** A request ends after this time, so that a lost connection does not block the next request. */
 const TIMEOUT_MS = 30_000;
 
-/** The name under which the browser keeps the access token. */
-const TOKEN_ITEM = 'merganser-token';
-
-/** The access token that was entered in this tab, or else the one that this screen keeps. */
-export function accessToken(): string | undefined {
-  return sessionStorage.getItem(TOKEN_ITEM) ?? localStorage.getItem(TOKEN_ITEM) ?? undefined;
-}
-
-export function keepToken(token: string): void {
-  sessionStorage.setItem(TOKEN_ITEM, token);
-}
-
-/** Keeps a token across restarts of the browser. */
-export function keepTokenOnScreen(token: string): void {
-  localStorage.setItem(TOKEN_ITEM, token);
-}
-
-export function forgetToken(): void {
-  localStorage.removeItem(TOKEN_ITEM);
-  sessionStorage.removeItem(TOKEN_ITEM);
-}
-
 /** Fetches JSON. Returns undefined on a network error, a timeout or an error status. */
-export async function fetchJson<T>(url: string, method: 'GET' | 'POST' = 'GET'): Promise<T | undefined> {
-  try {
-    const token = accessToken();
-    // Only the node that served the page receives the token.
-    const headers = token !== undefined && url.startsWith('./') ? { authorization: `Bearer ${token}` } : {};
-    const response = await fetch(url, { method, headers, signal: AbortSignal.timeout(TIMEOUT_MS) });
-    return response.ok ? ((await response.json()) as T) : undefined;
-  } catch {
-    return undefined; // The node is unreachable, which the page shows.
-  }
+export function fetchJson<T>(url: string, method: 'GET' | 'POST' = 'GET'): Promise<T | undefined> {
+  // Only the node that served the page receives the token.
+  const answer = send(url, {
+    method,
+    signal: AbortSignal.timeout(TIMEOUT_MS),
+    ...(!url.startsWith('./') && { token: null }),
+  });
+  return answer.then((response) => response.json() as Promise<T>).catch(() => undefined);
 }
 
 /** Receives the answers of a server that is polled. */
@@ -134,28 +110,13 @@ export function follow<T>(ms: number, url: () => string, follower: Follower<T>):
     isSlow = true;
     if (isReachable) follower.showDelay?.();
   };
-  const read = async (): Promise<T | undefined> => {
+  const poll = async (): Promise<void> => {
     isSlow = false;
     const timers = [setTimeout(noteDelay, SLOW_MS), setTimeout(() => show(undefined), SILENT_MS)];
     const answer = await fetchJson<T>(url());
     for (const timer of timers) clearTimeout(timer);
-    return answer;
+    setTimeout(() => void poll(), ms);
+    show(answer);
   };
-  poll(ms, read, show);
-}
-
-/** Calls `read` again and again, with pauses of `ms`, and passes the results to `show`. */
-function poll<T>(ms: number, read: () => Promise<T>, show: (result: T) => void): void {
-  const repeat = async (): Promise<void> => {
-    try {
-      show(await read());
-    } catch (error) {
-      // A MerganserError means that the node is unreachable or has refused the read. Ignore it, because the page header
-      // already shows that.
-      if (!(error instanceof MerganserError)) throw error;
-    } finally {
-      setTimeout(() => void repeat(), ms);
-    }
-  };
-  void repeat();
+  void poll();
 }

@@ -69,7 +69,7 @@ export class Tab {
 
   /** Enters a line at the prompt, and returns its answer. */
   async command(line: string): Promise<string | null> {
-    const answers = this.page.locator('samp');
+    const answers = this.page.locator('samp:not([aria-busy=true])');
     await answers.first().waitFor();
     const next = answers.nth(await answers.count());
     await this.fill('Command', line);

@@ -167,18 +167,18 @@ it('executes commands at the prompt', async () => {
   await page.goto(`${us.urls[0]}/#/prompt`);
   const dialogue = [
     [`set note "${MARKUP}" --ttl 1h`, 'ok'],
-    ['get note', `"${MARKUP}"`],
+    ['get note', MARKUP],
     ['incr jobs:1 n 2', 'ok'],
     ['find jobs n:ne=1 --count', '1'],
-    ['keys jobs', '"jobs:1"'],
+    ['keys jobs', 'jobs:1'],
     ['call map jobs:1 get n', '2'],
     ['delete note', 'ok'],
-    ['get note', 'there is no key "note"'],
+    ['get note', expect.stringContaining('there is no key "note"')],
   ] as const;
   for (const [line, answer] of dialogue) {
     await fill('Command', line);
     await click('Run');
-    await expect.poll(() => page.locator('samp').last().textContent()).toBe(answer);
+    await expect.poll(() => page.locator('samp').last().textContent()).toEqual(answer);
   }
 });
 
@@ -198,7 +198,7 @@ it('words the remedy for a missing index for the prompt', async () => {
   await page.goto(`${us.urls[0]}/#/prompt`);
   await fill('Command', 'find rows n=1 part=1 --count');
   await click('Run');
-  expect(await page.getByText('the query read').textContent()).toMatch(/with "New index" .* with --scan$/);
+  expect(await page.getByText('the query read').textContent()).toMatch(/with "New index" .* with --scan$/m);
   await fill('Command', 'find rows n=1 part=1 --count --scan');
   await click('Run');
   await expect.poll(() => page.locator('samp').last().textContent()).toBe('1');

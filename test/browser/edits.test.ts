@@ -26,7 +26,7 @@ it('the prompt uses the scale of a counter, and has the totals of the command li
   expect(await tab.command('get shop/price')).toBe('4.2');
   await tab.command('incr shop/price 1');
   expect((await run(['get', 'shop/price', '--at', url])).out).toBe('5.2\n');
-  expect(JSON.parse(await tab.command('totals shop/ --top 1'))).toMatchObject({ count: 1, sum: 5.2 });
+  expect(JSON.parse(await tab.command('totals shop/ --top 1 --json'))).toMatchObject({ count: 1, sum: 5.2 });
 });
 
 it.each([
@@ -178,15 +178,66 @@ it('a value that keeps changing is replaced after two warnings, and keeps its ex
   expect([store.register('r').get(), store.ttl('r') <= 3_600_000]).toEqual(['mine', true]);
 });
 
-it('a key that is too large for a condition can be edited, and the page says so', async () => {
+it.each([
+  ['another member', 'member-1', /^5000.1$/, 5000.1],
+  ['the edited member', 'member-1099', 'changed meanwhile', 7000],
+])('in a large key, a write of %s that overtakes an edit is kept', async (_, member, text, score) => {
+  const { url, store } = await aBuiltNode();
+  const large = store.sorted('large');
+  for (let i = 0; i < 1100; i++) large.set(`member-${i}`, i);
+  const { tab, isSent, release } = await openHolding(
+    `${url}/#/data?key=large`,
+    Buffer.from(Float64Array.of(5000.1).buffer).reverse(),
+  );
+  await tab.edit('member-1099');
+  await tab.fill('Value', '5000.1');
+  await tab.click('Save');
+  await expect.poll(isSent).toBe(true);
+  large.set(member, 7000);
+  release();
+  await tab.page.locator('td, .problem').getByText(text).waitFor();
+  expect([large.score(member), large.score('member-1099')]).toEqual([7000, score]);
+  expect(await tab.page.locator('.outcome').count()).toBe(0);
+});
+
+it('the deletion of a key that is too large for a condition says so', async () => {
   const { url, store } = await aBuiltNode();
   for (let i = 0; i < 1100; i++) store.sorted('large').set(`member-${i}`, i);
   const tab = await open(`${url}/#/data?key=large`);
-  await tab.edit('member-1099');
-  await tab.fill('Value', '5000');
-  await tab.save();
+  await tab.click('Delete key');
+  await tab.save('Delete');
   await tab.sees('too large for a condition');
-  expect(store.sorted('large').score('member-1099')).toBe(5000);
+  expect(store.keys()).toEqual([]);
+});
+
+it.each([{}, { partitions: 2 }])('an import keeps a document that overtakes it, with %j', async (options) => {
+  const { url } = await aBuiltNode(options);
+  const people = (await aClient(url)).collection('people');
+  const { tab, isSent, release } = await openHolding(`${url}/#/collections`, 'imported');
+  await tab.click('Import a file');
+  const buffer = Buffer.from('id,name\na,imported\nb,imported\nc,imported\nd,imported\n');
+  await tab.page.locator('[type=file]').setInputFiles({ name: 'people.csv', mimeType: 'text/csv', buffer });
+  await tab.click('Import');
+  await expect.poll(isSent).toBe(true);
+  await people.set('b', { name: 'theirs' });
+  release();
+  await tab.sees(/Imported \d/);
+  expect(await people.get('b')).toEqual({ name: 'theirs' });
+  await tab.sees('Imported 3 of 4 records; 1 existed and were kept');
+});
+
+it('a new index keeps a change of the policy that overtakes it', async () => {
+  const { url, store } = await aBuiltNode();
+  store.collection('jobs').set('1', { n: 1 });
+  const { tab, isSent, release } = await openHolding(`${url}/#/collections?name=jobs`, 'mine');
+  await tab.click('New index');
+  await tab.fill('Fields', 'mine');
+  await tab.click('Save');
+  await expect.poll(isSent).toBe(true);
+  store.collection('jobs').configure({ indexes: ['theirs'], ttl: 60_000 });
+  release();
+  await tab.page.locator('dialog').waitFor({ state: 'detached' });
+  expect(store.collection('jobs').policy()).toEqual({ indexes: [['theirs'], ['mine']], ttl: 60_000 });
 });
 
 it('the form of an expiry changes nothing unless a time or "never" is entered', async () => {

@@ -25,7 +25,7 @@ it('the console edits a key and runs a command over TLS', async () => {
   await tab.fill('Value', 'new');
   await tab.save();
   await tab.page.getByRole('link', { name: 'Prompt' }).click();
-  expect([new URL(tab.page.url()).protocol, await tab.command('get greeting')]).toEqual(['https:', '"new"']);
+  expect([new URL(tab.page.url()).protocol, await tab.command('get greeting')]).toEqual(['https:', 'new']);
 });
 
 /** Returns a reader of the wall's tile. Only the second node can confirm that its new figure is complete. */

@@ -3,6 +3,7 @@ import { createServer, type RequestListener, type ServerResponse } from 'node:ht
 import { type AddressInfo, createServer as createSocketServer } from 'node:net';
 import { Redis } from 'ioredis';
 import { describe, expect, it, vi } from 'vitest';
+import { terminalAt } from '../../src/cli/data/process-terminal.js';
 import { keysAfter } from '../../src/cli/data/data.js';
 import { copyFromRedis } from '../../src/cli/redis/copy.js';
 import { KeyCopier } from '../../src/cli/redis/key-copier.js';
@@ -85,7 +86,7 @@ describe('a request', () => {
         response.once('close', () => signs++).flushHeaders();
       }
     });
-    const keys = keysAfter('', '', 10, { at });
+    const keys = keysAfter('', '', 10, terminalAt(at));
     await vi.waitUntil(() => answer, { interval: 0 });
     for (let round = 1; round <= 5; round++) {
       vi.advanceTimersByTime(3000);

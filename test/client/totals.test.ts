@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { terminalAt } from '../../src/cli/data/process-terminal.js';
 import { readEvents } from '../../src/cli/data/event-reader.js';
 import { aClosedNode, ask, aToken } from '../node/access/credentials.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../node/nodes.js';
@@ -45,7 +46,7 @@ it.each([1, 4])('the SDK, HTTP and event streams agree, with %i partitions', asy
   const path = '/v1/totals/calls?price:gt=0&by=account&sum=price&top=1';
   const ended = new AbortController();
   atTheEnd(() => ended.abort());
-  const events = readEvents(url, path, ended.signal);
+  const events = readEvents(terminalAt(url, ended.signal), path);
   expect([await revenue.value(), (await ask(url + path)).body, (await events.next()).value]).toEqual([
     truth,
     truth,

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
 import { prefixesIn } from '../../src/console/data/prefixes.js';
-import { draftOf, valueOf } from '../../src/console/ui/draft.js';
+import { typedOf, valueOf } from '../../src/console/ui/typed-value.js';
 
 it('a value keeps its kind in the editor', () => {
   const values = ['12', 12, '', 'true', '{"a":1', 'a\r\nb', null, undefined, { a: Uint8Array.of(1) }, { $bytes: 'x' }];
-  expect(values.map((value) => valueOf(draftOf(value)))).toEqual(values);
+  expect(values.map((value) => valueOf(typedOf(value)))).toEqual(values);
 });
 
 it('the console refuses empty and damaged JSON, and an integer that would be rounded', () => {

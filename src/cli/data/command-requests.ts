@@ -1,7 +1,4 @@
-/**
- * The commands for data, as far as the command line and the console's prompt share them: from the words and options of
- * a command to its request, and from the answer to its result. It runs in a browser too, and prints nothing.
- */
+/** From the words and options of a command for data to its request, and from the answer to its result. */
 import { MerganserError } from '../../base/error.js';
 import { rewordRemedy } from '../../base/index-remedy.js';
 import { DEFAULT_BUCKET_MS } from '../../base/limits.js';

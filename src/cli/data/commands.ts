@@ -1,28 +1,23 @@
 /**
- * The commands that read and write data. `merganser` has them as its own commands, and `merganser prompt` accepts them
- * as lines.
+ * The commands that read and write data, with their options. `merganser` has them as its own commands, and
+ * `merganser prompt` and the console's page "Prompt" accept them as lines. actions.ts has what they do.
  */
 import { type Command, Option } from 'commander';
 import { TYPE_NAMES } from '../../crdt/schema.js';
-import type { DataFlags } from './data.js';
-import type { DeletionFlags } from './deletion.js';
 
 const TYPE = ['--type <type>', 'the type of the key, if it does not exist yet'] as const;
 const SETTLED = ['--settled', 'wait for the writes of all regions, and until their duplicates are undone'] as const;
 const JSON_OUTPUT = ['--json', 'print JSON, in one line per value'] as const;
 
-/**
- * Adds the commands to a program, and returns them. Their functions are imported only when a command runs, so that the
- * help appears at once.
- */
-export function addDataCommands(program: Command): Command[] {
+/** Adds the commands to a program, and returns them. */
+export function addDataCommands(program: Command, run: (command: Command) => Promise<void>): Command[] {
   return [
     ...readingCommands(program),
     totalsCommand(program),
     ...writingCommands(program),
     callCommand(program),
     ...backingCommands(program),
-  ];
+  ].map((command) => command.action(() => run(command)));
 }
 
 function readingCommands(program: Command): Command[] {
@@ -34,16 +29,12 @@ function readingCommands(program: Command): Command[] {
       .argument('[element]')
       .addOption(settingOption())
       .option(...SETTLED)
-      .option(...JSON_OUTPUT)
-      .action(async (key: string, element: string | undefined, flags: DataFlags) =>
-        (await import('./data.js')).get(key, element, flags),
-      ),
+      .option(...JSON_OUTPUT),
     program
       .command('settings')
       .description('print the type of a key, its settings and its expiry')
       .argument('<key>')
-      .option(...JSON_OUTPUT)
-      .action(async (key: string, flags: DataFlags) => (await import('./data.js')).showSettings(key, flags)),
+      .option(...JSON_OUTPUT),
     program
       .command('find')
       .description('list the documents of a collection that fulfil all conditions')
@@ -55,17 +46,13 @@ function readingCommands(program: Command): Command[] {
       .option('--count', 'print only their number')
       .option(...SETTLED)
       .option('--watch', 'print them again after every change')
-      .option(...JSON_OUTPUT)
-      .action(async (collection: string, conditions: string[], flags: DataFlags) =>
-        (await import('./data.js')).find(collection, conditions, flags),
-      ),
+      .option(...JSON_OUTPUT),
     program
       .command('keys')
       .description('list the keys in order')
       .argument('[prefix]', 'only keys that begin with this text', '')
       .option('--limit <n>', 'the maximum number of keys')
-      .option(...JSON_OUTPUT)
-      .action(async (prefix: string, flags: DataFlags) => (await import('./data.js')).keys(prefix, flags)),
+      .option(...JSON_OUTPUT),
     program
       .command('watch')
       .description('print a value, or the keys with a prefix, now and after every change')
@@ -74,10 +61,7 @@ function readingCommands(program: Command): Command[] {
       .option('--cursor <cursor>', 'continue the changes of a prefix after this page of --json')
       .option(...TYPE)
       .addOption(settingOption())
-      .option(...JSON_OUTPUT)
-      .action(async (key: string, element: string | undefined, flags: DataFlags) =>
-        (await import('./data.js')).watch(key, element, flags),
-      ),
+      .option(...JSON_OUTPUT),
   ];
 }
 
@@ -108,10 +92,7 @@ function totalsCommand(program: Command): Command {
     .option(...SETTLED)
     .addOption(new Option('--csv', 'print the rows as CSV').conflicts('json'))
     .option('--watch', 'print them again after every change')
-    .option(...JSON_OUTPUT)
-    .action(async (source: string, conditions: string[], flags: DataFlags) =>
-      (await import('./totals.js')).totals(source, conditions, flags),
-    );
+    .option(...JSON_OUTPUT);
 }
 
 function writingCommands(program: Command): Command[] {
@@ -123,8 +104,6 @@ function writingCommands(program: Command): Command[] {
         .argument('<key>')
         .argument('[words...]', 'VALUE, or ELEMENT and VALUE; - reads the value from standard input')
         .option(...TYPE),
-    ).action(async (key: string, words: string[], flags: DataFlags) =>
-      (await import('./data.js')).set(key, words, flags),
     ),
     withWriteOptions(
       program
@@ -133,8 +112,6 @@ function writingCommands(program: Command): Command[] {
         .argument('<key>')
         .argument('[words...]', 'N, or ELEMENT and N; 1 by default')
         .option(...TYPE),
-    ).action(async (key: string, words: string[], flags: DataFlags) =>
-      (await import('./data.js')).increment(key, words, flags),
     ),
     withWriteOptions(
       program
@@ -151,8 +128,6 @@ function writingCommands(program: Command): Command[] {
         )
         .option('--dry-run', 'with --prefix: only count the keys')
         .option('--yes', 'with --prefix: do not ask'),
-    ).action(async (key: string | undefined, element: string | undefined, flags: DataFlags & DeletionFlags) =>
-      (await import('./deletion.js')).remove(key, element, flags),
     ),
   ];
 }
@@ -169,9 +144,6 @@ function callCommand(program: Command): Command {
       .option(...SETTLED)
       .option('--watch', 'repeat a method that reads after every change')
       .option(...JSON_OUTPUT),
-  ).action(
-    async (type: string, key: string | undefined, method: string | undefined, operands: string[], flags: DataFlags) =>
-      (await import('./data.js')).call({ type, key, method, operands }, flags),
   );
 }
 
@@ -182,20 +154,14 @@ function backingCommands(program: Command): Command[] {
       .description('write a document to the backing store of its collection now, or all documents')
       .argument('<collection>')
       .argument('[id]')
-      .option('--to <bucket>', 'first make this bucket the backing store of the collection')
-      .action(async (collection: string, id: string | undefined, flags: DataFlags) =>
-        (await import('./data.js')).save(collection, id, flags),
-      ),
+      .option('--to <bucket>', 'first make this bucket the backing store of the collection'),
     program
       .command('load')
       .description('read a document from the backing store of its collection and print it, or read all documents')
       .argument('<collection>')
       .argument('[id]')
       .option('--from <bucket>', 'first make this bucket the backing store of the collection')
-      .option(...JSON_OUTPUT)
-      .action(async (collection: string, id: string | undefined, flags: DataFlags) =>
-        (await import('./data.js')).load(collection, id, flags),
-      ),
+      .option(...JSON_OUTPUT),
   ];
 }
 

@@ -1,13 +1,11 @@
 /**
- * The commands that read and write data, as requests to the HTTP interface of a node (docs/build/http.md). They have the
- * permissions of the access token in MERGANSER_TOKEN, or those of the secret of the cluster.
+ * The commands that read and write data, as requests to the HTTP interface of a node (docs/build/http.md).
  *
  * Each command is an exported function, and `words` are its arguments after the key. A command typically builds a
  * request (command-requests.ts), and passes it to `show` (print once) or `follow` (print each change).
  */
 import { MerganserError } from '../../base/error.js';
 import { stringify } from '../../base/json/json-text.js';
-import { DEFAULT_ADDRESS, requestWhole } from '../request.js';
 import {
   CommandRequests,
   methodsText,
@@ -19,24 +17,19 @@ import {
 import { checkType, type DataRequest, encodeName } from './data-request.js';
 import { readEvents } from './event-reader.js';
 import { valueText } from './value-text.js';
-import { decodeFile } from '../../base/file-decoder.js';
 import type { ChangePage } from '../../protocol/changes.js';
-import { ANY_TIME, withProgress } from '../long-request.js';
+import type { Terminal } from './terminal.js';
 
 export interface DataFlags extends RequestFlags {
-  readonly at?: string;
+  readonly terminal: Terminal;
   readonly json?: boolean;
   readonly watch?: boolean;
   readonly cursor?: string;
   /** The bucket to make the collection's backing store before `save` (`--to`) or `load` (`--from`). */
   readonly to?: string;
   readonly from?: string;
-  /** Ends `watch`. Set only for a command that runs in `merganser prompt`. */
-  readonly signal?: AbortSignal;
 }
 
-/** The timeout of a write. It exceeds the 30 seconds for which a node waits for other regions. */
-const TIMEOUT_MS = 40_000;
 /** The number of keys that one request lists. */
 const PAGE_KEYS = 1000;
 /** The word that stands for the content of standard input. */
@@ -57,10 +50,8 @@ export async function showSettings(key: string, flags: DataFlags): Promise<void>
 }
 
 export async function set(key: string, words: readonly string[], flags: DataFlags): Promise<void> {
-  // The prompt reads its commands from standard input, so `-` is an ordinary word there.
-  const isInPrompt = flags.signal !== undefined;
-  const readsInput = words.at(-1) === STANDARD_INPUT && !isInPrompt;
-  const actualWords = readsInput ? [...words.slice(0, -1), await readStandardInput()] : words;
+  const { input } = flags.terminal;
+  const actualWords = words.at(-1) === STANDARD_INPUT && input ? [...words.slice(0, -1), await input.read()] : words;
   await show(await requests(flags).set(key, actualWords), flags);
 }
 
@@ -77,25 +68,31 @@ export async function remove(key: string, element: string | undefined, flags: Da
 export async function keys(prefix: string, flags: DataFlags): Promise<void> {
   if (flags.limit !== undefined && !/^\d+$/.test(flags.limit))
     throw new MerganserError('BAD_ARGUMENT', `--limit: "${flags.limit}" is not a number of keys`);
-  let remaining = flags.limit === undefined ? Number.POSITIVE_INFINITY : Number(flags.limit);
+  const { terminal } = flags;
+  let remaining = Number(flags.limit ?? terminal.defaultLimit ?? Infinity);
   // With `--json`, collect the pages, and print them as a single array at the end.
   const pages: string[][] = [];
   for (let after = ''; remaining > 0;) {
-    const page = await keysAfter(after, prefix, Math.min(remaining, PAGE_KEYS), flags);
+    const page = await keysAfter(after, prefix, Math.min(remaining, PAGE_KEYS), terminal);
     if (after === '' && page.length === 0 && prefix.includes('*'))
-      process.stderr.write(`no key begins with "${prefix}"; the command takes a prefix, not a pattern\n`);
+      terminal.warn(`no key begins with "${prefix}"; the command takes a prefix, not a pattern\n`);
     if (flags.json === true) pages.push(page);
     else print(page, flags);
+    if (flags.limit === undefined) noteLimit(page, terminal);
     remaining = page.length < PAGE_KEYS ? 0 : remaining - page.length;
     after = page.at(-1) ?? '';
   }
   if (flags.json === true) print(pages.flat(), flags);
 }
 
+function noteLimit(result: unknown, terminal: Terminal): void {
+  if (Array.isArray(result) && result.length === terminal.defaultLimit) terminal.warn('… --limit shows more\n');
+}
+
 /** A page of keys in order. */
-export async function keysAfter(after: string, prefix: string, limit: number, flags: DataFlags): Promise<string[]> {
+export async function keysAfter(after: string, prefix: string, limit: number, terminal: Terminal): Promise<string[]> {
   const query = new URLSearchParams({ prefix, after, limit: String(limit) });
-  return (await (await send({ method: 'GET', path: `/v1/keys?${query.toString()}` }, flags)).json()) as string[];
+  return (await (await terminal.send({ method: 'GET', path: `/v1/keys?${query.toString()}` })).json()) as string[];
 }
 
 export async function watch(key: string, element: string | undefined, flags: DataFlags): Promise<void> {
@@ -107,15 +104,24 @@ export async function watch(key: string, element: string | undefined, flags: Dat
 
 /** Prints the documents of a collection that fulfil all conditions. Errors: BAD_ARGUMENT. */
 export async function find(collection: string, conditions: readonly string[], flags: DataFlags): Promise<void> {
-  const read = requests(flags).find(collection, conditions);
-  await (flags.watch === true ? follow(read, flags) : show(read, flags)).catch(rewordForCommands);
+  const { terminal } = flags;
+  const hasLimit =
+    (flags.limit ?? flags.count ?? flags.unique) !== undefined || conditions.some((one) => one.startsWith('limit='));
+  const limit = hasLimit ? undefined : terminal.defaultLimit;
+  const read = requests(limit === undefined ? flags : { ...flags, limit: `${limit}` }).find(collection, conditions);
+  const printFound = (found: unknown): void => {
+    print(found, flags);
+    if (!hasLimit) noteLimit(found, terminal);
+  };
+  const printed = flags.watch ? follow(read, flags, printFound) : send(read, flags).then(resultOf).then(printFound);
+  await printed.catch(rewordForCommands);
 }
 
 /** Writes one document, or all documents, to the collection's backing store (such as S3) now. */
 export async function save(collection: string, id: string | undefined, flags: DataFlags): Promise<void> {
   await useBucket(collection, flags.to, flags);
-  await requestWhole(flags.at ?? DEFAULT_ADDRESS, `${backingPath(collection, id)}?save`, { method: 'POST' });
-  process.stdout.write('ok\n');
+  await flags.terminal.send({ method: 'POST', path: `${backingPath(collection, id)}?save` }, { isLong: true });
+  flags.terminal.write('ok\n');
 }
 
 /** Loads one document from the backing store and prints it. Without `id`, loads all documents of the collection. */
@@ -123,8 +129,7 @@ export async function load(collection: string, id: string | undefined, flags: Da
   await useBucket(collection, flags.from, flags);
   const path = backingPath(collection, id);
   if (id !== undefined) return show({ method: 'GET', path }, flags);
-  // Bypass `send` and its timeout TIMEOUT_MS, because loading a large collection can take longer.
-  print(await (await requestWhole(flags.at ?? DEFAULT_ADDRESS, `${path}?load`, { method: 'POST' })).json(), flags);
+  print(await (await flags.terminal.send({ method: 'POST', path: `${path}?load` }, { isLong: true })).json(), flags);
 }
 
 function backingPath(collection: string, id: string | undefined): string {
@@ -139,18 +144,16 @@ async function useBucket(collection: string, backing: string | undefined, flags:
   await send({ method: 'PUT', path, body: JSON.stringify({ ...policy, backing }) }, flags);
 }
 
-/** The words of `merganser call`. */
-export interface CallWords {
-  readonly type: string;
-  readonly key: string | undefined;
-  readonly method: string | undefined;
-  readonly operands: readonly string[];
-}
-
 /** Calls any method of a type, as in `merganser call counter visits increment 5`. Without a key, lists the methods. */
-export async function call({ type, key, method, operands }: CallWords, flags: DataFlags): Promise<void> {
+export async function call(
+  type: string,
+  key: string | undefined,
+  method: string | undefined,
+  operands: readonly string[],
+  flags: DataFlags,
+): Promise<void> {
   const builtIn = checkType(type);
-  if (key === undefined) return void process.stdout.write(`${methodsText(builtIn)}\n`);
+  if (key === undefined) return flags.terminal.write(`${methodsText(builtIn)}\n`);
   const request = await requests(flags).call(builtIn, key, method, operands);
   if (flags.watch !== true) return show(request, flags);
   if (request.method === 'GET') return follow(request, flags);
@@ -160,59 +163,33 @@ export async function call({ type, key, method, operands }: CallWords, flags: Da
 /** Sends a request, and prints its result. */
 async function show(request: DataRequest, flags: DataFlags): Promise<void> {
   const result = await resultOf(await send(request, flags));
-  if (result === undefined) process.stdout.write('ok\n');
-  else if (result instanceof Uint8Array) process.stdout.write(result);
+  if (result === undefined) flags.terminal.write('ok\n');
+  else if (result instanceof Uint8Array) flags.terminal.write(result);
   else print(result, flags);
 }
 
-/** Prints a value now and after every change, until `flags.signal` aborts or stdout closes, as with `| head`. */
+/** Prints a value now and after every change, until the signal of the terminal aborts. */
 export async function follow(
   { path }: DataRequest,
   flags: DataFlags,
   show = (value: unknown): void => print(value, flags),
 ): Promise<void> {
-  const output = new AbortController();
-  const onError = (): void => output.abort();
-  const signal = AbortSignal.any([output.signal, ...(flags.signal === undefined ? [] : [flags.signal])]);
-  process.stdout.once('error', onError);
-  try {
-    for await (const value of readEvents(flags.at ?? DEFAULT_ADDRESS, path, signal)) show(value);
-  } finally {
-    process.stdout.removeListener('error', onError);
-  }
+  for await (const value of readEvents(flags.terminal, path)) show(value);
 }
 
-/** Sends a request to the node at `--at`. Throws if the node is unreachable or answers with an error. */
-export function send(
-  { method, path, body }: DataRequest,
-  { at = DEFAULT_ADDRESS, json = false }: DataFlags,
-): Promise<Response> {
-  const headers: Record<string, string> = {};
-  if (json) headers['accept'] = 'application/json';
-  if (body !== undefined) headers['content-type'] = 'application/json';
-  if (method === 'GET') return withProgress(at, requestWhole(at, path, { method, headers }, ANY_TIME));
-  return requestWhole(at, path, { method, headers, ...(body !== undefined && { body }) }, TIMEOUT_MS);
+/** Throws if the node is unreachable or answers with an error. */
+export function send(request: DataRequest, { terminal, json = false }: DataFlags): Promise<Response> {
+  return terminal.send(request, json ? { headers: { accept: 'application/json' } } : {});
 }
 
-export function print(value: unknown, { json = false }: DataFlags): void {
-  process.stdout.write(json ? `${stringify(value)}\n` : valueText(value, process.stdout.isTTY));
-}
-
-/** The content of standard input: a text, or JSON. Errors: BAD_VALUE. */
-async function readStandardInput(): Promise<string> {
-  const parts: Buffer[] = [];
-  for await (const part of process.stdin) parts.push(part as Buffer);
-  try {
-    return decodeFile(Buffer.concat(parts));
-  } catch {
-    throw new MerganserError('BAD_VALUE', 'standard input is not UTF-8');
-  }
+export function print(value: unknown, { terminal, json = false }: DataFlags): void {
+  terminal.write(json ? `${stringify(value)}\n` : valueText(value, terminal.isScreen));
 }
 
 /** Whether the argument of `watch` is no key, and either looks like a prefix or is that of some keys. */
 async function isPrefix(text: string, flags: DataFlags): Promise<boolean> {
   if (text !== '' && (await requests(flags).typeOf(text)) !== undefined) return false;
-  return /(^|[/:*])$/.test(text) || (await keysAfter('', text, 1, flags)).length > 0;
+  return /(^|[/:*])$/.test(text) || (await keysAfter('', text, 1, flags.terminal)).length > 0;
 }
 
 /** Prints a line of JSON for each change; with `--json` one for each page, which has its cursor. */
@@ -222,7 +199,7 @@ function watchPrefix(prefix: string, flags: DataFlags): Promise<void> {
   return follow(withFlags({ method: 'GET', path: `/v1/changes?${query.toString()}` }, flags), flags, (value) => {
     const page = value as ChangePage;
     if (flags.json === true) return print(page, flags);
-    if (page.reset && !isFirst) process.stderr.write('the node cannot continue where it was; all keys follow again\n');
+    if (page.reset && !isFirst) flags.terminal.warn('the node cannot continue where it was; all keys follow again\n');
     isFirst = false;
     for (const change of page.changes) print(change, { ...flags, json: true });
   });

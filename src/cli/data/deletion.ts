@@ -2,10 +2,6 @@
 import { MerganserError } from '../../base/error.js';
 import { checkWholePrefix, isWholePrefix } from '../../base/prefix.js';
 import type { PrefixDeletionAnswer } from '../../protocol/prefix-deletion.js';
-import { confirm } from '../confirm.js';
-import { ANY_TIME } from '../long-request.js';
-import { bar, ProgressLine } from '../progress-line.js';
-import { DEFAULT_ADDRESS, requestWhole } from '../request.js';
 import { type DataFlags, remove as removeOne } from './data.js';
 import { encodeName } from './data-request.js';
 
@@ -36,28 +32,25 @@ export async function remove(
 
 /** Errors: BAD_ARGUMENT, NOT_ALLOWED; MEMBER_DOWN, after the keys in reach are deleted. */
 async function deletePrefix(prefix: string, flags: DeletionFlags): Promise<void> {
-  const { at = DEFAULT_ADDRESS, yes, dryRun, signal } = flags;
+  const { yes, dryRun, terminal } = flags;
   const path = `/v1/keys?prefix=${encodeURIComponent(checkWholePrefix(prefix))}`;
   const send = async (query: string): Promise<PrefixDeletionAnswer> => {
-    const answer = await requestWhole(at, `${path}&${query}`, { method: 'DELETE' }, ANY_TIME);
+    const answer = await terminal.send({ method: 'DELETE', path: `${path}&${query}` }, { isLong: true });
     return (await answer.json()) as PrefixDeletionAnswer;
   };
   const { deleted: count, unreachable } = await send('dry-run');
   const gap = unreachable.length > 0 ? ` ${unreachable.join(', ')} cannot be reached, and may have more.` : '';
   const found = `${count} keys begin with "${prefix}".${gap}`;
-  if (dryRun === true) return void process.stdout.write(`${found}\n`);
-  // `merganser prompt` owns standard input.
-  if (count > 0 && signal !== undefined && yes !== true)
-    throw new MerganserError('BAD_ARGUMENT', `${found} Confirm their deletion with --yes`);
-  const consequence = `${found} They will be deleted in all regions.`;
-  if (count > 0 && !(await confirm({ yes, consequence, question: 'Delete them?' }))) return;
-  const progress = new ProgressLine(process.stderr);
+  if (dryRun === true) return terminal.write(`${found}\n`);
+  if (count > 0 && yes !== true) {
+    if (!terminal.input) throw new MerganserError('BAD_ARGUMENT', `${found} Confirm their deletion with --yes`);
+    if (!(await terminal.input.confirm(`${found} They will be deleted in all regions.`, 'Delete them?'))) return;
+  }
   const limit = Math.max(MIN_KEYS_PER_REQUEST, Math.ceil(count / REQUESTS));
   let [total, last] = [0, undefined as PrefixDeletionAnswer | undefined];
   try {
-    while (last?.more !== false) {
-      signal?.throwIfAborted();
-      progress.show(`${bar(total / Math.max(1, count))} ${total} of ${count} keys`);
+    while (last?.more !== false && !terminal.signal.aborted) {
+      terminal.showProgress?.(total / Math.max(1, count), `${total} of ${count} keys`);
       // The last request takes all that is left, so that writers cannot keep the command running.
       last = await send(`limit=${total + limit < count ? limit : Number.MAX_SAFE_INTEGER}`);
       total += last.deleted;
@@ -69,18 +62,19 @@ async function deletePrefix(prefix: string, flags: DeletionFlags): Promise<void>
       error.message.replace(/after (\d+) keys/, (_, n: string) => `after ${total + Number(n)} keys`),
     );
   } finally {
-    progress.clear();
+    terminal.showProgress?.();
   }
+  if (last?.more !== false) return terminal.write(`stopped after ${total} of ${count} keys\n`);
   const shared = last.shared > 0 ? `; ${last.shared} gauges stay until their writers end their shares` : '';
-  process.stdout.write(`deleted ${total} keys${shared}\n`);
+  terminal.write(`deleted ${total} keys${shared}\n`);
 }
 
 /** A token that may only delete cannot ask. */
-async function mayExist(key: string, { at = DEFAULT_ADDRESS }: DeletionFlags): Promise<boolean> {
+async function mayExist(key: string, { terminal }: DeletionFlags): Promise<boolean> {
   // The key may be on its way from another region.
   const headers = { 'cache-control': 'no-cache' };
   try {
-    await requestWhole(at, `/v1/keys/${encodeName(key)}`, { headers });
+    await terminal.send({ method: 'GET', path: `/v1/keys/${encodeName(key)}` }, { headers });
     return true;
   } catch (error) {
     if (!(error instanceof MerganserError) || !['NOT_FOUND', 'NOT_ALLOWED'].includes(error.code)) throw error;
@@ -89,10 +83,10 @@ async function mayExist(key: string, { at = DEFAULT_ADDRESS }: DeletionFlags): P
 }
 
 /** Errors: NOT_FOUND if the name looks like a prefix, because the keys that the user means are still there. */
-async function deleteMissing(key: string, { at = DEFAULT_ADDRESS }: DeletionFlags): Promise<void> {
-  await requestWhole(at, `/v1/keys/${encodeName(key)}`, { method: 'DELETE' });
+async function deleteMissing(key: string, { terminal }: DeletionFlags): Promise<void> {
+  await terminal.send({ method: 'DELETE', path: `/v1/keys/${encodeName(key)}` });
   const prefix = key.replace(/\*$/, '');
-  if (prefix === key && !isWholePrefix(key)) return void process.stdout.write(`there is no key "${key}"\n`);
+  if (prefix === key && !isWholePrefix(key)) return terminal.write(`there is no key "${key}"\n`);
   const remedy = `to delete all keys that begin so, run merganser delete --prefix ${prefix}`;
   throw new MerganserError('NOT_FOUND', `there is no key "${key}"; ${remedy}`);
 }

@@ -3,10 +3,9 @@
  * (https://html.spec.whatwg.org/multipage/server-sent-events.html). After an interruption it connects again, and
  * continues after the last event.
  */
-import { setTimeout as pause } from 'node:timers/promises';
 import { isErrorCode, MerganserError } from '../../base/error.js';
-import { statusOf } from '../../node/http/problem.js';
-import { request, UNREACHABLE } from '../request.js';
+import { pause } from '../../client/pause.js';
+import type { Terminal } from './terminal.js';
 
 /** Pause before the next attempt to connect. */
 const RETRY_MS = 500;
@@ -15,18 +14,14 @@ const RETRY_MS = 500;
  * seconds. The socket itself reports no error if the node's machine vanishes.
  */
 const SILENT_MS = 40_000;
-/** A node opens the stream at once, so the request needs no time beyond the usual timeout. */
-const NO_EXTRA_TIME = 0;
-const SERVICE_UNAVAILABLE = 503;
 
 /**
- * Yields each new value until the signal aborts. Any error of the first request is thrown. After that, the function
+ * Yields each new value until the signal of the terminal aborts. Any error of the first request is thrown. After that, the function
  * reconnects on transient errors, and throws only permanent ones.
  */
 export async function* readEvents(
-  node: string,
+  terminal: Terminal,
   path: string,
-  signal?: AbortSignal,
   silentMs: number = SILENT_MS,
 ): AsyncGenerator<unknown> {
   // Request the stream with `?watch` instead of the Accept header. With that header, a node that is not ready responds
@@ -36,37 +31,37 @@ export async function* readEvents(
   let hasEverConnected = false;
   // The error code printed last since the connection was lost, so that retries do not print it again.
   let reportedCode: string | undefined;
-  const isAborted = (): boolean => signal?.aborted === true;
+  const isAborted = (): boolean => terminal.signal.aborted;
   while (!isAborted()) {
     const connection = new AbortController();
-    const silenceTimer = setTimeout(() => connection.abort(new Error(`no data for ${silentMs} ms`)), silentMs);
+    let silenceTimer: ReturnType<typeof setTimeout> | undefined;
+    const awaitData = (): void => {
+      clearTimeout(silenceTimer);
+      silenceTimer = setTimeout(() => connection.abort(new Error(`no data for ${silentMs} ms`)), silentMs);
+    };
     try {
-      const signals = [connection.signal, ...(signal === undefined ? [] : [signal])];
+      awaitData();
       const headers = lastId === undefined ? {} : { 'last-event-id': lastId };
-      const options = { headers, signal: AbortSignal.any(signals), isLive: true } as const;
-      const { body } = await request(node, livePath, options, NO_EXTRA_TIME);
+      const { body } = await terminal.listen(livePath, headers, AbortSignal.any([connection.signal, terminal.signal]));
       hasEverConnected = true;
       reportedCode = undefined;
-      for await (const event of eventsIn(body as ReadableStream<Uint8Array>, () => silenceTimer.refresh())) {
+      for await (const event of eventsIn(body as ReadableStream<Uint8Array>, awaitData)) {
         lastId = event.id ?? lastId;
-        if (event.name === 'problem') printProblem(event.data);
+        if (event.name === 'problem') terminal.warn(problemText(event.data));
         else yield JSON.parse(event.data);
       }
     } catch (error) {
       if (isAborted()) return;
-      const isTransient =
-        !(error instanceof MerganserError) ||
-        UNREACHABLE.has(error.code) ||
-        statusOf(error.code) === SERVICE_UNAVAILABLE;
+      const isTransient = !(error instanceof MerganserError) || terminal.isTransient(error);
       if (!hasEverConnected || !isTransient) throw error;
-      // The node is reachable but refuses the request, possibly for a long time. Warn the user, because the last
-      // printed value would otherwise look current.
-      if (error instanceof MerganserError && !UNREACHABLE.has(error.code) && error.code !== reportedCode) {
+      // The last printed value would otherwise look current.
+      if (error instanceof MerganserError && error.code !== reportedCode) {
         reportedCode = error.code;
-        process.stderr.write(`${error.code} ${error.message}; trying again\n`);
+        terminal.warn(`${error.code} ${error.message}; trying again\n`);
       }
     } finally {
       clearTimeout(silenceTimer);
+      connection.abort();
     }
     await pause(RETRY_MS);
   }
@@ -84,9 +79,11 @@ interface ServerEvent {
  */
 async function* eventsIn(body: ReadableStream<Uint8Array>, received: () => void): AsyncGenerator<ServerEvent> {
   let text = '';
-  for await (const part of body.pipeThrough(new TextDecoderStream()) as unknown as AsyncIterable<string>) {
+  // Not every browser can iterate over a stream.
+  const [reader, decoder] = [body.getReader(), new TextDecoder()];
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
     received();
-    const events = (text + part).split('\n\n');
+    const events = (text + decoder.decode(part.value, { stream: true })).split('\n\n');
     text = events.pop() ?? '';
     for (const event of events) {
       // Match `\n` explicitly. With the regex flag `m`, a U+2028 inside a value would also count as a line break.
@@ -97,8 +94,8 @@ async function* eventsIn(body: ReadableStream<Uint8Array>, received: () => void)
   }
 }
 
-/** Prints a `problem` event, which the node sends when it currently cannot read the value. */
-function printProblem(data: string): void {
+/** The line for a `problem` event, which the node sends when it currently cannot read the value. */
+function problemText(data: string): string {
   const { code, detail } = JSON.parse(data) as { readonly code: string; readonly detail: string };
-  process.stderr.write(`${isErrorCode(code) ? code : 'INTERNAL_ERROR'} ${detail}\n`);
+  return `${isErrorCode(code) ? code : 'INTERNAL_ERROR'} ${detail}\n`;
 }

@@ -4,18 +4,18 @@
  */
 import { createInterface } from 'node:readline/promises';
 import { Readable } from 'node:stream';
-import { Command, CommanderError } from 'commander';
+import { Command } from 'commander';
 import { readDocumentKey } from '../../base/collection-name.js';
 import { MerganserError } from '../../base/error.js';
 import { printable } from '../../base/printable.js';
 import { TYPE_NAMES } from '../../crdt/schema.js';
 import { isBuiltIn } from '../../protocol/key-target.js';
 import { methodsOf } from '../../protocol/methods.js';
-import { errorText, usageError } from '../error-text.js';
 import { DEFAULT_ADDRESS, readStatus } from '../request.js';
+import { execute } from './actions.js';
 import { addDataCommands } from './commands.js';
 import { keysAfter } from './data.js';
-import { wordsOf } from './words.js';
+import { terminalAt, withTerminal } from './process-terminal.js';
 import { inUtf8 } from '../files.js';
 
 export interface PromptFlags {
@@ -49,7 +49,7 @@ export async function prompt({ at = DEFAULT_ADDRESS }: PromptFlags): Promise<voi
   for await (const line of terminal) {
     if (END_COMMANDS.has(line.trim())) break;
     running = new AbortController();
-    const hasSucceeded = await execute(line, at, running.signal);
+    const hasSucceeded = await withTerminal(at, running, (output) => execute(line, output));
     running = undefined;
     if (isTerminal) terminal.prompt();
     else if (!hasSucceeded) process.exitCode = 1;
@@ -66,30 +66,6 @@ async function readStatusIfAllowed(at: string): Promise<{ readonly node?: string
   } catch (error) {
     if (error instanceof MerganserError && error.code === 'NOT_ALLOWED') return {};
     throw error;
-  }
-}
-
-/** Executes a line, and prints its error. Returns whether it succeeded. */
-async function execute(line: string, at: string, signal: AbortSignal): Promise<boolean> {
-  // A new program for each line, because Commander would keep the options of the last one.
-  const program = new Command('merganser').exitOverride().helpOption(false);
-  // `exitOverride` makes Commander throw instead of ending the process. The hook passes the prompt's node address and
-  // abort signal to each command, as options.
-  for (const command of addDataCommands(program))
-    command
-      .configureOutput({ outputError: (text, write) => write(usageError(text, command)) })
-      .hook('preAction', () => void command.setOptionValue('at', at).setOptionValue('signal', signal));
-  program.configureOutput({ outputError: (text, write) => write(usageError(text, program)) });
-  try {
-    const words = wordsOf(line);
-    if (words.length > 0) await program.parseAsync(words, { from: 'user' });
-    return true;
-  } catch (error) {
-    // Commander has already printed the error, or the help.
-    if (error instanceof CommanderError) return error.exitCode === 0;
-    if (!(error instanceof MerganserError)) throw error;
-    process.stderr.write(errorText(error));
-    return false;
   }
 }
 
@@ -120,8 +96,9 @@ async function wordsAfter(
   last: string,
   at: string,
 ): Promise<readonly string[]> {
-  if (command === undefined) return [...addDataCommands(new Command()).map((one) => one.name()), 'help', 'exit'];
-  const keys = (): Promise<string[]> => keysAfter(/* after */ '', last, MAX_OFFERED_KEYS, { at });
+  if (command === undefined)
+    return [...addDataCommands(new Command(), async () => undefined).map((one) => one.name()), 'help', 'exit'];
+  const keys = (): Promise<string[]> => keysAfter(/* after */ '', last, MAX_OFFERED_KEYS, terminalAt(at));
   if (command === 'find') return firstArgument === undefined ? collectionNames(last, at) : [];
   if (command !== 'call') return firstArgument === undefined ? keys() : [];
   const type = firstArgument;
@@ -137,7 +114,7 @@ async function collectionNames(prefix: string, at: string): Promise<string[]> {
   const names = new Set<string>();
   let after = '';
   for (let page = 0; page < MAX_PAGES; page++) {
-    const keys = await keysAfter(after, prefix, MAX_OFFERED_KEYS, { at });
+    const keys = await keysAfter(after, prefix, MAX_OFFERED_KEYS, terminalAt(at));
     for (const key of keys) {
       const [name] = readDocumentKey(key) ?? [];
       if (name !== undefined) names.add(name);

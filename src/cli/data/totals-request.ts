@@ -1,4 +1,4 @@
-/** Translates the words of the command `totals` into its request, for the command line and the console's prompt. */
+/** Translates the words of the command `totals` into its request. */
 import { MerganserError } from '../../base/error.js';
 import { TEXT_FORMS } from '../../store/features/totals/fields/reading.js';
 import { QUERY_OPTIONS, type TextForms } from '../../store/features/totals/totals-request.js';
@@ -8,7 +8,7 @@ import { type DataRequest, encodeName } from './data-request.js';
 const COLLECTION_FLAGS = ['sum', 'time', 'timeZone', 'decimal', 'dates', 'durations', 'onlyCurrency'] as const;
 const OTHER_FLAGS = ['top', 'span', 'today', 'ago', 'step'] as const;
 /** The options that take one value, and reach the node as they are. */
-export const PLAIN_FLAGS: readonly PlainFlag[] = [...OTHER_FLAGS, ...COLLECTION_FLAGS];
+const PLAIN_FLAGS: readonly PlainFlag[] = [...OTHER_FLAGS, ...COLLECTION_FLAGS];
 
 type PlainFlag =
   | 'top'

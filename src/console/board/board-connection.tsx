@@ -7,7 +7,7 @@ import type { Database } from '../../client/index.js';
 import { useConnection } from '../../react/index.js';
 import { consoleClient } from '../client.js';
 import { Login } from '../login.js';
-import { accessToken } from '../status.js';
+import { accessToken } from '../token.js';
 import { ClientContext, useClient } from '../ui/hooks.js';
 import { useCluster } from './cluster.js';
 import { usableAddresses } from './member-addresses.js';

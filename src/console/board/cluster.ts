@@ -2,6 +2,7 @@
 import { useEffect, useState, useSyncExternalStore } from 'react';
 import type { Coverage } from '../../sync/replication/coverage.js';
 import { send } from '../request.js';
+import { SharedValue } from '../ui/shared-value.js';
 
 interface Verdict {
   readonly node: string;
@@ -29,25 +30,22 @@ const TICK_MS = 250;
 
 /** Polls one node while anybody listens. */
 class ClusterWatch {
-  #cluster: Cluster = {};
+  readonly cluster = new SharedValue<Cluster>({});
   #isPolling = false;
-  readonly #listeners = new Set<() => void>();
   readonly #url: string;
 
   constructor(node: string) {
     this.#url = `${node}/console/cluster`;
   }
 
-  readonly current = (): Cluster => this.#cluster;
-
   readonly subscribe = (listener: () => void): (() => void) => {
-    this.#listeners.add(listener);
+    const unsubscribe = this.cluster.subscribe(listener);
     if (!this.#isPolling) void this.#poll();
-    return () => this.#listeners.delete(listener);
+    return unsubscribe;
   };
 
   async #poll(): Promise<void> {
-    this.#isPolling = this.#listeners.size > 0;
+    this.#isPolling = this.cluster.isUsed;
     if (!this.#isPolling) return this.#change({ verdicts: [] });
     const timer = setTimeout(() => this.#change({ verdicts: [] }), LATE_MS);
     this.#change(await this.#ask());
@@ -62,8 +60,8 @@ class ClusterWatch {
       const { now, members = [], node, coverage } = (await answer.json()) as Cluster & Verdict & { now: number };
       // The node read its clock between these two moments. An estimate that fits stays, so that ages do not jump.
       const [least, most] = [now - Date.now(), now - sent];
-      const aheadMs = Math.max(least, Math.min(most, this.#cluster.aheadMs ?? 0));
-      const verdicts = [{ node, coverage, askedAt }, ...(this.#cluster.verdicts ?? [])];
+      const aheadMs = Math.max(least, Math.min(most, this.cluster.get().aheadMs ?? 0));
+      const verdicts = [{ node, coverage, askedAt }, ...(this.cluster.get().verdicts ?? [])];
       return { members, aheadMs, verdicts: verdicts.filter((one) => performance.now() - one.askedAt < LATE_MS) };
     } catch (error) {
       return { verdicts: [], isRefused: (error as Error).cause === 401 };
@@ -71,8 +69,7 @@ class ClusterWatch {
   }
 
   #change(news: Cluster): void {
-    this.#cluster = { ...this.#cluster, ...news };
-    for (const listener of this.#listeners) listener();
+    this.cluster.set({ ...this.cluster.get(), ...news });
   }
 }
 
@@ -86,7 +83,7 @@ export function useCluster<T>(part: (cluster: Cluster) => T, node = '.'): T {
   const watch = watches.get(node) ?? new ClusterWatch(node);
   watches.set(node, watch);
   const text = useSyncExternalStore(watch.subscribe, () =>
-    JSON.stringify([part(watch.current())].filter((one) => one !== undefined)),
+    JSON.stringify([part(watch.cluster.get())].filter((one) => one !== undefined)),
   );
   return (JSON.parse(text) as T[])[0] as T;
 }

@@ -2,12 +2,13 @@
 import { type ReactNode, useState } from 'react';
 import { prefixesIn } from '../data/prefixes.js';
 import { readableKeys } from '../data/readable-keys.js';
-import { type Form, useForm } from '../ui/form.js';
+import { useDraft } from '../editing/drafts.js';
+import { type Form, useForms } from '../ui/form.js';
 import { type Client, useClient, useLive } from '../ui/hooks.js';
 import { go, hrefOf, type Params } from '../ui/route.js';
 import { Loading, Problem } from '../ui/widgets.js';
 import { Documents } from './documents.js';
-import { ImportDialog } from './import-dialog.js';
+import { ImportDialog, type ImportDraft } from './import-dialog.js';
 
 const BY_NAME: Form = {
   title: 'Open or begin a collection',
@@ -19,10 +20,10 @@ const BY_NAME: Form = {
 export function CollectionsPage({ params }: { readonly params: Params }): ReactNode {
   const client = useClient();
   const { permissions } = client;
-  const [isImporting, setImporting] = useState(false);
+  const importing = useDraft<ImportDraft>('import');
   const [imported, setImported] = useState<{ name: string; summary: string }>();
   const [budget, setBudget] = useState(50);
-  const [dialog, open] = useForm();
+  const [dialog, open] = useForms('collections', { byName: () => BY_NAME });
   const { value: list, error } = useLive(() => collectionsIn(client, budget), [budget], 3000);
   // The first collection stays chosen when another one sorts before it, because a dialog may be open.
   const [first, setFirst] = useState<string>();
@@ -57,11 +58,11 @@ export function CollectionsPage({ params }: { readonly params: Params }): ReactN
         <Problem error={error} />
         <div className="buttons">
           {permissions.allowsAny(['write']) && (
-            <button className="primary" onClick={() => setImporting(true)}>
+            <button className="primary" onClick={() => importing.begin({ settings: {} })}>
               Import a file
             </button>
           )}
-          <button onClick={() => open(BY_NAME)}>Open by name</button>
+          <button onClick={() => open('byName')}>Open by name</button>
           {chosen !== undefined && permissions.allowsAny(['write']) && (
             <button onClick={() => go('board', { collection: chosen, edit: '1' })}>Make a board</button>
           )}
@@ -75,7 +76,7 @@ export function CollectionsPage({ params }: { readonly params: Params }): ReactN
           No collections yet. Import a CSV, JSON or .xlsx file: each record becomes a document.
         </section>
       )}
-      {isImporting && <ImportDialog done={done} close={() => setImporting(false)} />}
+      {importing.draft && <ImportDialog done={done} drafting={importing} />}
       {dialog}
     </div>
   );

@@ -1,6 +1,5 @@
 /** The forms that change a collection. */
 import { toTimestamp } from '../../base/hlc.js';
-import type { Collection } from '../../client/collection.js';
 import { randomId } from '../../client/connect-options.js';
 import type { Database } from '../../client/index.js';
 import type { AnyDocument, Entry } from '../../store/features/collections/collection.js';
@@ -9,23 +8,24 @@ import { cancellable } from '../editing/save.js';
 import { fieldsWrite, type Table } from '../editing/writes.js';
 import type { Form, Input } from '../ui/form.js';
 
-/** The fields of the documents shown, each with a document that has it. */
-export type Columns = ReadonlyMap<string, Entry<AnyDocument>>;
+/** The fields of the documents shown, each with the id and the value of a document that has it. */
+export type Columns = readonly { readonly field: string; readonly id: string; readonly example: unknown }[];
 
 /** As in the ids of `Collection.add`. */
 const RANDOM_CHARACTERS = 16;
 
 /** @param order of the first columns. The others follow by name */
 export function columnsOf(entries: readonly Entry<AnyDocument>[], order: readonly string[]): Columns {
-  const columns = new Map<string, Entry<AnyDocument>>();
-  for (const entry of entries)
-    for (const [field, value] of Object.entries(entry.doc))
-      if (!columns.has(field) || (value !== null && columns.get(field)?.doc[field] === null)) columns.set(field, entry);
+  const columns = new Map<string, Columns[number]>();
+  for (const { id, doc } of entries)
+    for (const [field, example] of Object.entries(doc))
+      if (!columns.has(field) || (example !== null && columns.get(field)?.example === null))
+        columns.set(field, { field, id, example });
   const names = [
     ...order.filter((name) => columns.has(name)),
     ...[...columns.keys()].sort((a, b) => a.localeCompare(b)),
   ];
-  return new Map(names.map((name) => [name, columns.get(name) as Entry<AnyDocument>]));
+  return [...new Set(names)].flatMap((name) => columns.get(name) ?? []);
 }
 
 export function fieldOf(doc: Readonly<Record<string, unknown>>, field: string): unknown {
@@ -34,14 +34,28 @@ export function fieldOf(doc: Readonly<Record<string, unknown>>, field: string): 
 
 function tableOf(db: Database, collection: string, columns: Columns, id: string, isNew: boolean): Table {
   const typeOf: Table['typeOf'] = async (field) => {
-    const holder = columns.get(field);
+    const holder = columns.find((column) => column.field === field);
     return holder && db.map(`${collection}:${holder.id}`).type(field);
   };
   return { collection, id, isNew, typeOf };
 }
 
+export function documentForms(db: Database, name: string) {
+  return {
+    creation: creationForm.bind(undefined, db, name),
+    edit: editForm.bind(undefined, db, name),
+    deletion: deletionForm.bind(undefined, db, name),
+    index: indexForm.bind(undefined, db, name),
+  };
+}
+
+/** A form keeps its id, so that a second attempt after an unknown outcome creates no second document. */
+export function newDocumentId(): string {
+  return newIdOf(toTimestamp(Date.now()), randomId().slice(0, RANDOM_CHARACTERS));
+}
+
 /** Compares and writes only the fields that were touched, so that concurrent changes of the others stay. */
-export function editForm(db: Database, name: string, columns: Columns, { id, doc }: Entry<AnyDocument>): Form {
+function editForm(db: Database, name: string, columns: Columns, { id, doc }: Entry<AnyDocument>): Form {
   const [inputs, key] = [inputsFor(columns, doc), `${name}:${id}`];
   const submit: Form['submit'] = async (values, { save }) => {
     const wanted = changesIn(inputs, values);
@@ -50,12 +64,13 @@ export function editForm(db: Database, name: string, columns: Columns, { id, doc
       one && Object.fromEntries(touched.map((field) => [field, fieldOf(one, field)]));
     const read = async (): Promise<unknown> => partOf(await db.collection(name).get(id));
     const prepare = () => fieldsWrite(db, key, wanted, tableOf(db, name, columns, id, /* isNew */ false));
-    if (touched.length > 0) await save({ key, seen: partOf(doc), read, wanted, prepare });
+    const element = touched.length === 1 ? touched[0] : undefined;
+    if (touched.length > 0) await save({ key, element, seen: partOf(doc), read, wanted, prepare });
   };
   return { title: `Edit ${id}`, inputs, submit };
 }
 
-export function deletionForm(db: Database, name: string, { id, doc }: Entry<AnyDocument>): Form {
+function deletionForm(db: Database, name: string, { id, doc }: Entry<AnyDocument>): Form {
   const submit: Form['submit'] = (_, { save }) =>
     save({
       key: `${name}:${id}`,
@@ -71,10 +86,8 @@ function byName(doc: AnyDocument | undefined): object | undefined {
   return doc && Object.fromEntries(Object.entries(doc).sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-export function creationForm(db: Database, name: string, columns: Columns): Form {
+function creationForm(db: Database, name: string, columns: Columns, newId: string): Form {
   const inputs = inputsFor(columns, {});
-  // A second attempt after an unknown outcome must not create a second document.
-  const newId = newIdOf(toTimestamp(Date.now()), randomId().slice(0, RANDOM_CHARACTERS));
   const submit: Form['submit'] = ([given, ...values], { save }) => {
     const doc = changesIn(inputs, values);
     const id = (given as string) || `${(doc['id'] as string | number | undefined) ?? ''}` || newId;
@@ -89,13 +102,13 @@ export function creationForm(db: Database, name: string, columns: Columns): Form
   };
 }
 
-export function indexForm(collection: Collection, suggested: readonly string[]): Form {
+function indexForm(db: Database, name: string, suggested: readonly string[]): Form {
   const submit: Form['submit'] = async ([text], { signal }) => {
-    const policy = await collection.policy();
     const fields = (text as string).split(',').map((field) => field.trim());
-    await cancellable(signal, () =>
-      collection.configure({ ...policy, indexes: [...policy.indexes, fields] }, { signal }),
-    );
+    // A declaration cannot be cancelled, so it is made only once the node answers.
+    await db.collection(name).policy({ signal });
+    // The node adds a declared index to the policy that it then has. The read waits for that.
+    await cancellable(signal, () => db.collection(name, { indexes: [fields] }).policy({ signal }));
   };
   return {
     title: 'New index, in all regions',
@@ -106,11 +119,11 @@ export function indexForm(collection: Collection, suggested: readonly string[]):
 
 function inputsFor(columns: Columns, doc: AnyDocument): Input[] {
   return [
-    ...Array.from(columns, ([label, holder]): Input => ({
-      label,
+    ...columns.map(({ field, example }): Input => ({
+      label: field,
       kind: 'field',
-      initial: fieldOf(doc, label),
-      example: holder.doc[label],
+      initial: fieldOf(doc, field),
+      example,
     })),
     { label: 'New field', kind: 'line', hint: 'its name' },
     { label: 'Its value', kind: 'value' },

@@ -6,13 +6,13 @@ import { PAGE_ROWS } from '../data/contents.js';
 import { momentIn } from '../board/stored/field-roles.js';
 import { brief, dateAndTime } from '../format.js';
 import { saveFile } from '../request.js';
-import { type Form, useForm } from '../ui/form.js';
+import { type Open, useForms } from '../ui/form.js';
 import { useAction, useClient, useLive } from '../ui/hooks.js';
 import { go, hrefOf, type Params } from '../ui/route.js';
 import { Grid, Loading, Pager, Problem } from '../ui/widgets.js';
 import { readColumnOrder } from './column-order.js';
 import { selectionOf } from './conditions.js';
-import { columnsOf, creationForm, deletionForm, editForm, fieldOf, indexForm } from './document-forms.js';
+import { type Columns, columnsOf, documentForms, fieldOf, newDocumentId } from './document-forms.js';
 import { DocumentSource, type Row } from './document-source.js';
 import { filtersIn, withNextDirection } from './filters.js';
 import { Plan, QueryBar } from './query-bar.js';
@@ -33,12 +33,12 @@ export function Documents({ name, params }: Props): ReactNode {
   const { db, permissions } = client;
   const source = new DocumentSource(client, name);
   const [cursors, turn] = useState<readonly Row[]>([]);
-  const [dialog, open] = useForm();
+  const [dialog, open] = useForms(`collection ${name}`, documentForms(db, name));
   const { where, hints, query, found, error } = useRows(source, params, cursors);
   const { value: order } = useLive(() => readColumnOrder(name), [name], 10_000);
   const rows = (order && found?.slice(0, PAGE_ROWS)) ?? [];
   const lacksIndex = error instanceof MerganserError && error.code === 'MISSING_INDEX';
-  const columns = new Map([...columnsOf(rows, order ?? [])].slice(0, MAX_COLUMNS));
+  const columns = columnsOf(rows, order ?? []).slice(0, MAX_COLUMNS);
   const mayWrite = permissions.allows('write', `${name}:`) && !name.includes(':');
   const filtered = filtersIn(params)
     .filter(({ comparison }) => comparison !== 'ne')
@@ -48,9 +48,9 @@ export function Documents({ name, params }: Props): ReactNode {
     <section className="card">
       <div className="toolbar">
         <h2 className="title">{name}</h2>
-        {mayWrite && <button onClick={() => open(creationForm(db, name, columns))}>New document</button>}
+        {mayWrite && <button onClick={() => open('creation', columns, newDocumentId())}>New document</button>}
         {mayWrite && permissions.allows('delete', `${name}:`) && (
-          <button onClick={() => open(indexForm(db.collection(name), [...suggested]))}>New index</button>
+          <button onClick={() => open('index', [...suggested])}>New index</button>
         )}
         {found && order && (
           <ExportButton
@@ -62,7 +62,7 @@ export function Documents({ name, params }: Props): ReactNode {
       </div>
       <QueryBar
         params={params}
-        fields={Array.from(columns, ([field, { doc }]) => (Array.isArray(doc[field]) ? `${field}[]` : field))}
+        fields={columns.map(({ field, example }) => (Array.isArray(example) ? `${field}[]` : field))}
       />
       <Problem error={lacksIndex ? rewordRemedy(error.message, INDEX_WORDS) : error} />
       {hints.map((hint) => (
@@ -73,16 +73,7 @@ export function Documents({ name, params }: Props): ReactNode {
       {error === undefined && (found === undefined || order === undefined) && <Loading />}
       {lacksIndex && <button onClick={() => go('collections', { ...params, scan: 'true' })}>Read all documents</button>}
       {found && <Plan source={source} counted={{ where, scan: params['scan'] !== undefined }} query={query} />}
-      {rows.length > 0 && (
-        <Table
-          name={name}
-          params={params}
-          rows={rows}
-          fields={[...columns.keys()]}
-          open={open}
-          edit={(row) => open(editForm(db, name, columns, row))}
-        />
-      )}
+      {rows.length > 0 && <Table name={name} params={params} rows={rows} columns={columns} open={open} />}
       <Pager cursors={cursors} turn={turn} next={(found?.length ?? 0) > PAGE_ROWS ? rows.at(-1) : undefined} />
       {dialog}
     </section>
@@ -140,13 +131,13 @@ function queryOf(
 
 interface TableProps extends Props {
   readonly rows: readonly Row[];
-  readonly fields: readonly string[];
-  readonly open: (form: Form) => void;
-  readonly edit: (row: Row) => void;
+  readonly columns: Columns;
+  readonly open: Open<ReturnType<typeof documentForms>>;
 }
 
-function Table({ name, params, rows, fields, open, edit }: TableProps): ReactNode {
-  const { db, permissions } = useClient();
+function Table({ name, params, rows, columns, open }: TableProps): ReactNode {
+  const { permissions } = useClient();
+  const fields = columns.map(({ field }) => field);
   const order = params['order']?.split(',') ?? [];
   // An import keeps the id as a field too.
   const idField = fields.find((field) => rows.every(({ id, doc }) => brief(fieldOf(doc, field)) === id));
@@ -172,12 +163,12 @@ function Table({ name, params, rows, fields, open, edit }: TableProps): ReactNod
           ))}
           <td className="row-actions">
             {permissions.allows('write', `${name}:${id}`) && (
-              <button className="link" onClick={() => edit({ id, doc })}>
+              <button className="link" onClick={() => open('edit', columns, { id, doc })}>
                 Edit
               </button>
             )}
             {permissions.allows('delete', `${name}:${id}`) && (
-              <button className="link" onClick={() => open(deletionForm(db, name, { id, doc }))}>
+              <button className="link" onClick={() => open('deletion', { id, doc })}>
                 Delete
               </button>
             )}

@@ -19,7 +19,7 @@ export async function exportFile(
   order: readonly string[],
 ): Promise<Blob> {
   const rows = await rowsOf(db, source, query);
-  const fields = [...new Set([...order, ...columnsOf(rows, order).keys()])];
+  const fields = [...new Set([...order, ...columnsOf(rows, order).map(({ field }) => field)])];
   const hasIds = fields.some((field) => rows.every(({ id, doc }) => fieldOf(doc, field) === id));
   let idField = 'id';
   while (fields.includes(idField)) idField = `_${idField}`;

@@ -4,8 +4,9 @@
  */
 import { type ReactNode, useState } from 'react';
 import { FIELD_TYPES, type FieldType, type RecordOptions } from '../../client/records/record-format.js';
+import type { Drafting } from '../editing/drafts.js';
 import { brief } from '../format.js';
-import { type Form, FormDialog } from '../ui/form.js';
+import { type Form, FormDialog, type FormDraft } from '../ui/form.js';
 import { useClient, useLive } from '../ui/hooks.js';
 import { Grid, Loading, Problem } from '../ui/widgets.js';
 import { fieldOf } from './document-forms.js';
@@ -13,7 +14,16 @@ import type { Preview as Records } from './import-file.js';
 
 interface Props {
   readonly done: (collection: string, summary: string) => void;
-  readonly close: () => void;
+  readonly drafting: Drafting<ImportDraft>;
+}
+
+/** A browser keeps no file across a reload, so the person chooses it again. */
+export interface ImportDraft extends FormDraft {
+  readonly settings: Settings;
+  readonly replaces?: boolean;
+  readonly typedName?: string;
+  /** The file to which the chosen types belong. */
+  readonly fileName?: string | undefined;
 }
 
 const SETTINGS = [
@@ -25,6 +35,10 @@ const SETTINGS = [
   ['table', 'Table (--table)', 'of .xlsx: the largest; or a name, or B3:F90'],
   ['path', 'Path (--path)', 'in a JSON object: detected; or data.calls, or none'],
 ] as const;
+const CHOICES = [
+  ['generateIds', 'Ids (--generate-ids)', 'from the file, if it has some', 'always generated'],
+  ['keepSums', 'Rows of sums (--keep-sums)', 'skipped', 'imported'],
+] as const;
 /** A file does not change, so its preview is read again only for other settings. */
 const NEVER_MS = 2 ** 30;
 
@@ -34,27 +48,28 @@ type Settings = Partial<Record<(typeof SETTINGS)[number][0], string>> & {
   readonly types?: readonly (readonly [string, FieldType])[];
 };
 
-export function ImportDialog({ done, close }: Props): ReactNode {
+export function ImportDialog({ done, drafting }: Props): ReactNode {
   const { db } = useClient();
   const [file, setFile] = useState<File>();
-  const [settings, setSettings] = useState<Settings>({});
-  const [replaces, setReplaces] = useState(false);
   const [share, onProgress] = useState<number>();
-  const [typedName, setName] = useState<string>();
+  const draft = drafting.draft as ImportDraft;
+  const { settings, replaces = false, typedName } = draft;
+  const change = (part: Partial<ImportDraft>): void => drafting.change({ ...draft, ...part });
+  const setSettings = (next: Settings): void => change({ settings: next });
   const shownName = typedName ?? file?.name.replace(/\.\w+(?:\.gz)?$/, '') ?? '';
   const name = shownName.trim();
   const submit: Form['submit'] = async (_, { signal }) => {
     const { importFile } = await import('./import-file.js');
     const options = { ...optionsOf(settings), replaces, onProgress, signal };
     onProgress(0);
-    done(name, await importFile(db.collection(name), file as File, options));
+    done(name, await importFile(db, name, file as File, options));
   };
   const choose = (chosen: File | undefined): void => {
     setFile(chosen);
-    setSettings({ ...settings, types: [] });
+    if (chosen?.name !== draft.fileName) change({ fileName: chosen?.name, settings: { ...settings, types: [] } });
   };
   return (
-    <FormDialog title="Import a file" action="Import" inputs={[]} submit={submit} close={close}>
+    <FormDialog title="Import a file" action="Import" inputs={[]} submit={submit} drafting={drafting}>
       <label className="field">
         <span>CSV, TSV, JSON or .xlsx</span>
         <input type="file" required onChange={({ target }) => choose(target.files?.[0])} />
@@ -65,7 +80,7 @@ export function ImportDialog({ done, close }: Props): ReactNode {
           autoCapitalize="off"
           spellCheck={false}
           value={shownName}
-          onChange={({ target }) => setName(target.value)}
+          onChange={({ target }) => change({ typedName: target.value })}
         />
       </label>
       {file && (
@@ -80,7 +95,10 @@ export function ImportDialog({ done, close }: Props): ReactNode {
       <SettingFields settings={settings} change={setSettings} />
       <label className="field">
         <span>Existing documents</span>
-        <select onChange={({ target }) => setReplaces(target.value === 'replace')}>
+        <select
+          value={replaces ? 'replace' : 'keep'}
+          onChange={({ target }) => change({ replaces: target.value === 'replace' })}
+        >
           <option>keep</option>
           <option>replace</option>
         </select>
@@ -110,20 +128,18 @@ function SettingFields({ settings, change }: SettingProps): ReactNode {
           />
         </label>
       ))}
-      <label className="field">
-        <span>Ids (--generate-ids)</span>
-        <select onChange={({ target }) => change({ ...settings, generateIds: target.selectedIndex === 1 })}>
-          <option>from the file, if it has some</option>
-          <option>always generated</option>
-        </select>
-      </label>
-      <label className="field">
-        <span>Rows of sums (--keep-sums)</span>
-        <select onChange={({ target }) => change({ ...settings, keepSums: target.selectedIndex === 1 })}>
-          <option>skipped</option>
-          <option>imported</option>
-        </select>
-      </label>
+      {CHOICES.map(([name, label, no, yes]) => (
+        <label key={name} className="field">
+          <span>{label}</span>
+          <select
+            value={settings[name] ? yes : no}
+            onChange={({ target }) => change({ ...settings, [name]: target.value === yes })}
+          >
+            <option>{no}</option>
+            <option>{yes}</option>
+          </select>
+        </label>
+      ))}
     </>
   );
 }

@@ -1,7 +1,5 @@
 /** Reads a key in the form that suits its type: a table, a value or a single figure. */
 import type { Database, KeySettings } from '../../client/index.js';
-import type { Write } from '../editing/save.js';
-import { fieldsWrite } from '../editing/writes.js';
 import { count, dateAndTime, reasonOf } from '../format.js';
 import { readLine } from './key-values.js';
 
@@ -11,11 +9,8 @@ const MAX_ELEMENTS = 10_000;
 
 export interface Row {
   readonly cells: readonly unknown[];
-  /** Reads the last cell again; undefined if the row is gone. */
-  readonly read?: () => Promise<unknown>;
-  /** Replaces the last cell. */
-  readonly set?: (value: unknown) => Promise<Write> | Write;
-  readonly remove?: Write;
+  /** Its name in the key, if it can be changed or removed. */
+  readonly element?: string;
 }
 
 interface Content {
@@ -61,58 +56,33 @@ const CONTENTS: Readonly<Record<string, Read>> = {
   register: async (db, key) => ({ value: await db.register(key).get() }),
   doc: async (db, key) => ({ value: await db.doc(key).json() }),
   async map(db, key, from, to) {
-    const [map, size] = [db.map(key), await db.map(key).size()];
+    const size = await db.map(key).size();
     if (size > MAX_ELEMENTS) return tooLarge(size);
-    const rows = (await map.entries()).slice(from, to).map(([field, value]): Row => ({
-      cells: [field, value],
-      read: () => map.get(field),
-      set: (next) => fieldsWrite(db, key, { [field]: next }),
-      remove: (tx) => tx.map(key).delete(field),
-    }));
+    const rows = (await db.map(key).entries()).slice(from, to).map((cells) => ({ cells, element: cells[0] }));
     return { titles: ['field', 'value'], rows, size };
   },
   async set(db, key, from, to) {
-    const [set, size] = [db.set(key), await db.set(key).size()];
+    const size = await db.set(key).size();
     if (size > MAX_ELEMENTS) return tooLarge(size);
-    const rows = (await set.values())
-      .toSorted()
-      .slice(from, to)
-      .map((element): Row => ({
-        cells: [element],
-        read: async () => ((await set.has(element)) ? element : undefined),
-        remove: (tx) => tx.set(key).delete(element),
-      }));
-    return { titles: ['element'], rows, size };
+    const elements = (await db.set(key).values()).toSorted().slice(from, to);
+    return { titles: ['element'], rows: elements.map((element) => ({ cells: [element], element })), size };
   },
   async sorted(db, key, from, to) {
-    const sorted = db.sorted(key);
-    const rows = (await sorted.top(to)).slice(from).map(({ member, score }, i): Row => ({
-      cells: [from + i + 1, member, score],
-      read: () => sorted.score(member),
-      set: (next) => (tx) => tx.sorted(key).set(member, next as number),
-      remove: (tx) => tx.sorted(key).delete(member),
-    }));
-    return { titles: ['place', 'member', 'score'], rows, size: await sorted.size() };
+    const members = (await db.sorted(key).top(to)).slice(from);
+    const rows = members.map(({ member, score }, i) => ({ cells: [from + i + 1, member, score], element: member }));
+    return { titles: ['place', 'member', 'score'], rows, size: await db.sorted(key).size() };
   },
   async list(db, key, from, to) {
-    const list = db.list(key);
-    const rows = (await list.range(from, to)).map(({ id, value }, i): Row => ({
+    const rows = (await db.list(key).range(from, to)).map(({ id, value }, i) => ({
       cells: [from + i, value],
-      read: () => list.get(id),
-      set: (next) => (tx) => tx.list(key).set(id, next),
-      remove: (tx) => tx.list(key).delete(id),
+      element: id,
     }));
-    return { titles: ['index', 'value'], rows, size: await list.size() };
+    return { titles: ['index', 'value'], rows, size: await db.list(key).size() };
   },
   async stream(db, key, from, to) {
-    const stream = db.stream(key);
-    const newest = (await stream.last(to)).toReversed();
-    const rows = newest.slice(from).map(({ id, value }): Row => ({
-      cells: [id, value],
-      read: () => stream.get(id),
-      remove: (tx) => tx.stream(key).delete(id),
-    }));
-    return { titles: ['id', 'value'], rows, size: await stream.size() };
+    const newest = (await db.stream(key).last(to)).toReversed();
+    const rows = newest.slice(from).map(({ id, value }) => ({ cells: [id, value], element: id }));
+    return { titles: ['id', 'value'], rows, size: await db.stream(key).size() };
   },
   async log(db, key, from, to) {
     const rows = (await db.log(key).last(to))

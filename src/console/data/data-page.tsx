@@ -1,8 +1,9 @@
 /** The page "Data": a tree of prefixes, beside the keys of one prefix or a single key. */
 import { type ReactNode, useEffect, useState } from 'react';
 import { formatSeconds } from '../../base/units.js';
+import { type Drafting, useDraft } from '../editing/drafts.js';
 import { brief } from '../format.js';
-import { type Form, FormDialog } from '../ui/form.js';
+import { type Form, FormDialog, type FormDraft } from '../ui/form.js';
 import { useClient, useLive } from '../ui/hooks.js';
 import { go, hrefOf, type Params } from '../ui/route.js';
 import { Pager, Problem } from '../ui/widgets.js';
@@ -68,7 +69,7 @@ function Branches({ parent, chosen }: Readonly<Record<'parent' | 'chosen', strin
 
 function Keys({ prefix }: { readonly prefix: string }): ReactNode {
   const { permissions } = useClient();
-  const [isCreating, setCreating] = useState(false);
+  const creation = useDraft<Creation>('new key');
   // The address changes asynchronously, which would move the caret.
   const [typed, setTyped] = useState(prefix);
   useEffect(() => setTyped(prefix), [prefix]);
@@ -89,15 +90,15 @@ function Keys({ prefix }: { readonly prefix: string }): ReactNode {
           onChange={({ target }) => search(target.value)}
         />
         <button onClick={() => go('board', { prefix })}>As a board</button>
-        <DeletePrefix prefix={prefix} />
+        <DeletePrefix key={prefix} prefix={prefix} />
         {permissions.allowsAny(['write']) && (
-          <button className="primary" onClick={() => setCreating(true)}>
+          <button className="primary" onClick={() => creation.begin({ prefix, type: 'register' })}>
             New key
           </button>
         )}
       </div>
       <KeyList key={prefix} prefix={prefix} />
-      {isCreating && <NewKey prefix={prefix} close={() => setCreating(false)} />}
+      {creation.draft && <NewKey drafting={creation} />}
     </section>
   );
 }
@@ -157,10 +158,16 @@ function KeyList({ prefix }: { readonly prefix: string }): ReactNode {
   );
 }
 
-function NewKey({ prefix, close }: { readonly prefix: string; readonly close: () => void }): ReactNode {
+interface Creation extends FormDraft {
+  readonly prefix: string;
+  readonly type: string;
+}
+
+function NewKey({ drafting }: { readonly drafting: Drafting<Creation> }): ReactNode {
   const client = useClient();
   const { db } = client;
-  const [type, setType] = useState('register');
+  const draft = drafting.draft as Creation;
+  const { prefix, type } = draft;
   const change = CHANGES[type]?.[0] as Change;
   const create: Form['submit'] = async ([name, ...values], { save }) => {
     const key = name as string;
@@ -180,11 +187,11 @@ function NewKey({ prefix, close }: { readonly prefix: string; readonly close: ()
       action="Create"
       inputs={[{ label: 'Key', kind: 'line', initial: prefix }, ...change.inputs]}
       submit={create}
-      close={close}
+      drafting={drafting}
     >
       <label className="field">
         <span>Type</span>
-        <select value={type} onChange={({ target }) => setType(target.value)}>
+        <select value={type} onChange={({ target }) => drafting.change({ ...draft, type: target.value })}>
           {types.map((name) => (
             <option key={name}>{name}</option>
           ))}

@@ -6,7 +6,7 @@ import { brief, dateAndTime } from '../format.js';
 import type { Form } from '../ui/form.js';
 import type { Client } from '../ui/hooks.js';
 import { readKey, type Row, type ShownKey } from './contents.js';
-import type { Change } from './edits.js';
+import { type Change, CHANGES, type Elements, ELEMENTS } from './edits.js';
 
 /** Stands for an element that does not exist yet, in a key that does. */
 const NO_ELEMENT = '(none)';
@@ -14,29 +14,41 @@ const NO_ELEMENT = '(none)';
 /** Two readings of one expiry differ by the delays of their answers. */
 const SAME_EXPIRY_MS = 5000;
 
-export function changeForm(client: Client, shown: ShownKey, change: Change): Form {
-  const [{ db, permissions }, { name, type, value, rows }] = [client, shown];
+/** @param back the address of the page that follows a deletion */
+export function keyForms(client: Client, back: string) {
+  return {
+    change: changeForm.bind(undefined, client),
+    expiry: expiryForm.bind(undefined, client.db),
+    deletion: deletionForm.bind(undefined, client.db, back),
+    row: rowForm.bind(undefined, client),
+    removal: rowRemovalForm.bind(undefined, client.db),
+  };
+}
+
+/** @param index of the change among those of the type */
+export function changeForm(client: Client, { name, type, value, rows }: ShownKey, index: number): Form {
+  const [{ db, permissions }, change] = [client, CHANGES[type]?.[index] as Change];
   const submit: Form['submit'] = async (given, { save }) => {
-    // An untouched value must not replace a newer one.
-    if (value !== undefined && given[0] === value) return;
     const prepare = () => change.prepare(client, name, ...given);
-    if (change.replaced === undefined)
+    if (change.replaces === undefined)
       return save({ key: name, seen: type, read: async () => (await db.settings(name))?.type, merges: true, prepare });
-    const row = rows?.find(({ cells }) => cells.at(-2) === given[0]);
+    const edit = { key: name, wanted: given.at(-1), prepare, mayGainExpiry: !permissions.allows('delete', name) };
+    // An untouched value must not replace a newer one.
+    if (change.replaces === 'value')
+      return given[0] !== value && save({ ...edit, seen: value, read: () => db.register(name).get() });
+    const element = given[0] as string;
+    const row = rows?.find((one) => one.element === element);
     const read = async (): Promise<unknown> => {
-      const now = await change.replaced?.(db, name, given[0] as string);
+      const now = await ELEMENTS[type]?.read(db, name, element);
       return now === undefined && (await db.settings(name)) !== undefined ? NO_ELEMENT : now;
     };
-    const seen = value === undefined ? (row === undefined ? NO_ELEMENT : row.cells.at(-1)) : value;
-    const mayGainExpiry = !permissions.allows('delete', name);
-    return save({ key: name, seen, read, wanted: given.at(-1), prepare, mayGainExpiry });
+    return save({ ...edit, element, seen: row === undefined ? NO_ELEMENT : row.cells.at(-1), read });
   };
   const inputs = change.inputs.map((input) => ({ ...input, initial: value }));
   return { title: `${change.label}: ${name}`, inputs, submit };
 }
 
-export function expiryForm(db: Database, shown: ShownKey): Form {
-  const { name, ttl, readAt } = shown;
+function expiryForm(db: Database, name: string, ttl: number, readAt: number): Form {
   const textOf = (end: number): string => (end === Infinity ? 'never' : dateAndTime(end));
   const read = async (): Promise<unknown> => {
     const left = await db.ttl(name);
@@ -65,8 +77,7 @@ export function expiryForm(db: Database, shown: ShownKey): Form {
   return { title: `Expiry of ${name}`, inputs: [{ label: 'Expires in', kind: 'line', initial, hint }], submit };
 }
 
-/** @param back the address of the page that follows */
-export function deletionForm(db: Database, shown: ShownKey, back: string): Form {
+function deletionForm(db: Database, back: string, shown: ShownKey): Form {
   const { name: key, from } = shown;
   const contentOf = (one: ShownKey | null, version: string | undefined): unknown =>
     one === null
@@ -87,21 +98,26 @@ export function deletionForm(db: Database, shown: ShownKey, back: string): Form 
   };
 }
 
-export function rowForm({ name: key, type }: ShownKey, { cells, read, set }: Row): Form {
-  const seen = cells.at(-1);
+function rowForm(client: Client, key: string, type: string, { cells, element = '' }: Row): Form {
+  const [seen, elements] = [cells.at(-1), ELEMENTS[type] as Required<Elements>];
+  const read = (): Promise<unknown> => elements.read(client.db, key, element);
   return {
     title: `Edit ${brief(cells.at(-2))}`,
     inputs: [{ label: 'Value', kind: type === 'sorted' ? 'number' : 'value', initial: seen }],
     submit: async ([wanted], { save }) =>
-      wanted !== seen && read && set && save({ key, seen, read, wanted, prepare: () => set(wanted) }),
+      wanted !== seen &&
+      save({ key, element, seen, read, wanted, prepare: () => elements.set(client, key, element, wanted) }),
   };
 }
 
-export function rowRemovalForm({ name: key }: ShownKey, { cells, read, remove }: Row): Form {
+function rowRemovalForm(db: Database, key: string, type: string, { cells, element = '' }: Row): Form {
+  const elements = ELEMENTS[type] as Elements;
+  const read = (): Promise<unknown> => elements.read(db, key, element);
   return {
     title: `Remove ${cells.map(brief).join(' · ')}`,
     action: 'Remove',
     inputs: [],
-    submit: async (_, { save }) => read && remove && save({ key, seen: cells.at(-1), read, prepare: () => remove }),
+    submit: (_, { save }) =>
+      save({ key, element, seen: cells.at(-1), read, prepare: () => (tx) => elements.remove(tx, key, element) }),
   };
 }

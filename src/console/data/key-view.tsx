@@ -2,22 +2,22 @@
 import { type ReactNode, useState } from 'react';
 import { useSaving } from '../editing/saving.js';
 import { asJson, count, textOf } from '../format.js';
-import { type Form, useForm } from '../ui/form.js';
+import { type Open, useForms } from '../ui/form.js';
 import { useClient, useLive } from '../ui/hooks.js';
 import { Grid, Pager, Problem } from '../ui/widgets.js';
 import { PAGE_ROWS, readKey, type ShownKey } from './contents.js';
-import { CHANGES } from './edits.js';
-import { changeForm, deletionForm, expiryForm, rowForm, rowRemovalForm } from './key-forms.js';
+import { CHANGES, ELEMENTS } from './edits.js';
+import { changeForm, keyForms } from './key-forms.js';
 import { SingleWindow } from '../board/window-plot.js';
 import { formatDuration, formatSeconds } from '../../base/units.js';
 import type { KeySettings } from '../../client/index.js';
 
 export function KeyView({ name, back }: { readonly name: string; readonly back: string }): ReactNode {
-  const { db } = useClient();
+  const client = useClient();
   const [cursors, turn] = useState<readonly number[]>([]);
-  const [dialog, open] = useForm();
+  const [dialog, open] = useForms(`key ${name}`, keyForms(client, back));
   const from = cursors.at(-1) ?? 0;
-  const { value: shown, error } = useLive(() => readKey(db, name, from), [name, from]);
+  const { value: shown, error } = useLive(() => readKey(client.db, name, from), [name, from]);
   return (
     <section className="card" data-view="key">
       <a className="back" href={back}>
@@ -38,7 +38,7 @@ export function KeyView({ name, back }: { readonly name: string; readonly back: 
               {shown.ttl === Infinity ? 'never expires' : `expires in ${formatSeconds(Math.ceil(shown.ttl / 1000))}`}
             </span>
           </p>
-          <KeyActions shown={shown} open={open} back={back} />
+          <KeyActions shown={shown} open={open} />
           {shown.value !== undefined && <pre className="value">{textOf(shown.value)}</pre>}
           {shown.value === undefined && shown.rows === undefined && <output className="figure">{shown.line}</output>}
           {shown.rows && <Rows shown={shown} open={open} />}
@@ -65,30 +65,34 @@ function settingsTexts(all: KeySettings): string[] {
 
 interface Props {
   readonly shown: ShownKey;
-  readonly open: (form: Form) => void;
+  readonly open: Open<ReturnType<typeof keyForms>>;
 }
 
-function KeyActions({ shown, open, back }: Props & { readonly back: string }): ReactNode {
+function KeyActions({ shown, open }: Props): ReactNode {
   const client = useClient();
-  const { db, permissions } = client;
+  const { permissions } = client;
   const { run, refusal } = useSaving();
   const { name, type } = shown;
   const mayWrite = permissions.allows('write', name);
   // Gauges and presences end with the sessions of their clients.
   const mayDelete = permissions.allows('delete', name) && type !== 'gauge' && type !== 'presence';
-  const begin = (form: Form): void => (form.inputs.length > 0 ? open(form) : run((saver) => form.submit([], saver)));
+  const begin = (index: number): void => {
+    const { inputs, submit } = changeForm(client, shown, index);
+    if (inputs.length > 0) open('change', shown, index);
+    else run((saver) => submit([], saver));
+  };
   return (
     <>
       <div className="toolbar">
         {mayWrite &&
-          CHANGES[type]?.map((change) => (
-            <button key={change.label} onClick={() => begin(changeForm(client, shown, change))}>
+          CHANGES[type]?.map((change, i) => (
+            <button key={change.label} onClick={() => begin(i)}>
               {change.label}
             </button>
           ))}
-        {mayDelete && <button onClick={() => open(expiryForm(db, shown))}>Expire</button>}
+        {mayDelete && <button onClick={() => open('expiry', name, shown.ttl, shown.readAt)}>Expire</button>}
         {mayDelete && (
-          <button className="danger" onClick={() => open(deletionForm(db, shown, back))}>
+          <button className="danger" onClick={() => open('deletion', shown)}>
             Delete key
           </button>
         )}
@@ -99,7 +103,7 @@ function KeyActions({ shown, open, back }: Props & { readonly back: string }): R
 }
 
 function Rows({ shown, open }: Props): ReactNode {
-  const { name, titles = [], rows = [] } = shown;
+  const { name, type, titles = [], rows = [] } = shown;
   const mayWrite = useClient().permissions.allows('write', name);
   return (
     <Grid titles={[...titles, '']}>
@@ -111,13 +115,13 @@ function Rows({ shown, open }: Props): ReactNode {
             </td>
           ))}
           <td className="row-actions">
-            {mayWrite && row.set && (
-              <button className="link" onClick={() => open(rowForm(shown, row))}>
+            {mayWrite && ELEMENTS[type]?.set && (
+              <button className="link" onClick={() => open('row', name, type, row)}>
                 Edit
               </button>
             )}
-            {mayWrite && row.remove && (
-              <button className="link" onClick={() => open(rowRemovalForm(shown, row))}>
+            {mayWrite && row.element !== undefined && (
+              <button className="link" onClick={() => open('removal', name, type, row)}>
                 Remove
               </button>
             )}

@@ -11,6 +11,8 @@ export type Write = (tx: Transaction) => void;
 
 export interface Edit {
   readonly key: string;
+  /** The element that is edited, if it is only one. */
+  readonly element?: string | undefined;
   /** The edited part, as the person saw it. Undefined if the edit creates it. */
   readonly seen: unknown;
   /** Reads that part again; undefined if it does not exist. */
@@ -67,15 +69,14 @@ export async function save(db: Database, edit: Edit, signal: AbortSignal, shown?
   const wasLasting = edit.mayGainExpiry === true && (await db.ttl(key, { signal })) === Infinity;
   for (let attempt = 1; ; attempt++) {
     const isConditional = !isForced && !(merges && attempt > 1);
-    const version = isConditional ? await versionOf(db, key, signal) : undefined;
+    const version = isConditional ? await conditionOf(db, edit, signal) : undefined;
     let now = await compare();
     const write = await edit.prepare();
     // Without a condition, nothing else would notice an expiry during the preparation.
     if (version === undefined) now = await compare();
     try {
-      await cancellable(signal, () =>
-        commit(db, write, version === undefined ? undefined : { [key]: version }, signal),
-      );
+      const versions = version === undefined ? undefined : { [key]: version };
+      await cancellable(signal, () => commit(db, write, versions, signal));
       if (isConditional && version === undefined && !merges)
         announce('Saved. The key is too large for a condition, so it was only compared just before the write.');
       if (wasLasting && Number.isFinite(await db.ttl(key).catch(() => undefined)))
@@ -84,36 +85,54 @@ export async function save(db: Database, edit: Edit, signal: AbortSignal, shown?
         );
       return;
     } catch (error) {
-      if (!(error instanceof MerganserError) || error.code !== 'VERSION_CHANGED' || error.mayBeDone) throw error;
+      if (!isRefusal(error, 'VERSION_CHANGED')) throw error;
       if (attempt === ATTEMPTS) throw new Conflict(now, wanted, /* isRestless */ true);
       await pause(attempt * PAUSE_MS);
     }
   }
 }
 
-/** Undefined if the key is too large to have one. */
-export function versionOf(db: Database, key: string, signal?: AbortSignal): Promise<string | undefined> {
-  return db.version(key, { signal }).catch((error: unknown) => {
-    if (error instanceof MerganserError && error.code === 'BAD_ARGUMENT') return undefined;
+/** A large key has no version, but each of its elements has one. That of any element tells whether the key exists. */
+async function conditionOf(db: Database, edit: Edit, signal: AbortSignal): Promise<string | undefined> {
+  const { key, merges, element = merges ? '' : undefined } = edit;
+  const whole = await versionOf(db, key, { signal });
+  return whole ?? (element === undefined ? undefined : versionOf(db, key, { signal, element }));
+}
+
+/** Undefined if there is too much to have one. */
+export function versionOf(db: Database, ...operands: Parameters<Database['version']>): Promise<string | undefined> {
+  return db.version(...operands).catch((error: unknown) => {
+    if (isRefusal(error, 'BAD_ARGUMENT')) return undefined;
     throw error;
   });
 }
 
-/** The whole cluster checks the condition. A region that is cut off checks it alone, so that its people can go on. */
-async function commit(
+/**
+ * The whole cluster checks the condition. A region that is cut off checks it alone, so that its people can go on.
+ * Returns whether it did.
+ * @param isCutOff whether the previous write has just found that out, so that this one need not wait
+ */
+export async function commit(
   db: Database,
   write: Write,
   versions: Record<string, string> | undefined,
   signal: AbortSignal,
-): Promise<void> {
-  const options = { if: versions, signal, timeout: DECISION_MS };
+  isCutOff = false,
+): Promise<boolean> {
   try {
-    await db.transaction(write, options);
+    await db.transaction(write, { if: versions, signal, timeout: DECISION_MS, local: isCutOff });
   } catch (error) {
-    if (!(error instanceof MerganserError) || error.code !== 'NO_DECIDER' || error.mayBeDone) throw error;
-    await db.transaction(write, { ...options, local: true });
-    announce('Saved, but checked only in this region, which cannot reach the others. A change there may replace it.');
+    if (isCutOff || !isRefusal(error, 'NO_DECIDER')) throw error;
+    return commit(db, write, versions, signal, /* isCutOff */ true);
   }
+  if (isCutOff)
+    announce('Saved, but checked only in this region, which cannot reach the others. A change there may replace it.');
+  return isCutOff;
+}
+
+/** Whether a write was certainly not done, for this reason. */
+export function isRefusal(error: unknown, code: MerganserError['code']): boolean {
+  return error instanceof MerganserError && error.code === code && !error.mayBeDone;
 }
 
 /** Starts a write unless it was cancelled. If it is cancelled on its way, says that it may be done. */

@@ -1,7 +1,8 @@
 /** The dialog in which all changes are entered. It stays open with the input if the change is refused. */
-import { type ReactNode, useEffect, useRef, useState } from 'react';
+import { type ReactNode, useEffect, useMemo, useRef } from 'react';
+import { type Drafting, useDraft } from '../editing/drafts.js';
 import { type Saver, useSaving } from '../editing/saving.js';
-import { type Draft, draftOf, valueOf } from './draft.js';
+import { type Typed, typedOf, valueOf } from './typed-value.js';
 
 export interface Input {
   readonly label: string;
@@ -22,26 +23,34 @@ export interface Form {
   readonly submit: (values: readonly unknown[], saver: Saver) => Promise<unknown>;
 }
 
-type Props = Form & { readonly close: () => void; readonly children?: ReactNode };
+/** The draft of a dialog, which is open while it has one. */
+export interface FormDraft {
+  /** The inputs that were touched. */
+  readonly entered?: Readonly<Record<string, Typed>>;
+  /** Set until the outcome of a submission is shown. */
+  readonly isSent?: boolean;
+}
 
-export function FormDialog({ title, note, action = 'Save', inputs, submit, close, children }: Props): ReactNode {
-  const dialog = useRef<HTMLDialogElement>(null);
-  const [drafts, setDrafts] = useState<Readonly<Record<string, Draft>>>({});
+type Props<T> = Form & { readonly drafting: Drafting<T>; readonly children?: ReactNode };
+
+export function FormDialog<T extends FormDraft>(props: Props<T>): ReactNode {
+  const { title, note, action = 'Save', inputs, submit, drafting, children } = props;
+  const [dialog, latest] = [useRef<HTMLDialogElement>(null), useRef(drafting)];
+  latest.current = drafting;
+  const { entered = {}, isSent } = drafting.draft as T;
   const { run, isBusy, hasConflict, refusal } = useSaving();
   useEffect(() => dialog.current?.showModal(), []);
-  const isTouched = Object.keys(drafts).length > 0;
-  useEffect(() => {
-    // The browser asks before a reload drops what was typed.
-    const ask = (event: Event): void => void (isTouched && event.preventDefault());
-    addEventListener('beforeunload', ask);
-    return () => removeEventListener('beforeunload', ask);
-  }, [isTouched]);
+  const change = (part: FormDraft): void => drafting.change({ ...(latest.current.draft as T), ...part });
+  const close = (): void => drafting.begin();
   const save = async (saver: Saver): Promise<void> => {
-    await submit(
-      inputs.map((input, i) => read(input, drafts[i + input.label])),
-      saver,
-    );
-    close();
+    const values = inputs.map((input, i) => read(input, entered[i + input.label]));
+    if (drafting.isTouched) change({ isSent: true });
+    await submit(values, saver).catch((error: unknown) => {
+      if (latest.current.isTouched && !saver.signal.aborted) change({ isSent: false });
+      throw error;
+    });
+    // After a cancellation, the draft may be that of the next dialog.
+    if (!saver.signal.aborted) close();
   };
   return (
     <dialog ref={dialog} aria-label={title} onClose={close}>
@@ -58,11 +67,12 @@ export function FormDialog({ title, note, action = 'Save', inputs, submit, close
           <Field
             key={i}
             input={input}
-            draft={drafts[i + input.label] ?? firstDraft(input)}
-            change={(draft) => setDrafts({ ...drafts, [i + input.label]: draft })}
+            typed={entered[i + input.label] ?? firstTyped(input)}
+            change={(typed) => change({ entered: { ...entered, [i + input.label]: typed } })}
           />
         ))}
         {refusal}
+        {isSent && !isBusy && <p className="notice">This was on its way when you left the page, so it may be done.</p>}
         <div className="buttons end">
           <button type="button" onClick={close}>
             Cancel
@@ -76,33 +86,42 @@ export function FormDialog({ title, note, action = 'Save', inputs, submit, close
   );
 }
 
-/** Returns the open dialog, if any, and a function that opens one. */
-export function useForm(): readonly [ReactNode, (form: Form) => void] {
-  const [form, setForm] = useState<Form>();
-  return [form && <FormDialog {...form} close={() => setForm(undefined)} />, setForm];
+type Forms = Readonly<Record<string, (...shown: never[]) => Form>>;
+/** Opens a form. It is made from what the page shows, which must be plain data, because the draft keeps it. */
+export type Open<F extends Forms> = <Kind extends keyof F>(kind: Kind, ...shown: Parameters<F[Kind]>) => void;
+
+/** Returns the open dialog, if any, and a function that opens one. @param name of the draft */
+export function useForms<F extends Forms>(name: string, forms: F): readonly [ReactNode, Open<F>] {
+  const drafting = useDraft<FormDraft & { readonly kind: keyof F; readonly shown: unknown[] }>(name);
+  const { kind, shown } = drafting.draft ?? {};
+  const form = useMemo(() => kind && forms[kind]?.(...(shown as never[])), [kind, shown]);
+  return [
+    form && <FormDialog {...form} drafting={drafting} />,
+    (opened, ...data) => drafting.begin({ kind: opened, shown: data }),
+  ];
 }
 
-function firstDraft({ kind, initial }: Input): Draft {
+function firstTyped({ kind, initial }: Input): Typed {
   if (kind === 'line' || kind === 'number')
     return { kind: 'text', text: `${(initial as string | number | undefined) ?? ''}` };
-  return draftOf(kind === 'value' && initial === undefined ? '' : initial);
+  return typedOf(kind === 'value' && initial === undefined ? '' : initial);
 }
 
-function read(input: Input, typed: Draft | undefined): unknown {
-  if (typed === undefined && input.initial !== undefined) return input.initial;
-  const draft = typed ?? firstDraft(input);
-  if (input.kind !== 'number') return valueOf(draft);
-  if (draft.text.trim() === '' || Number.isNaN(Number(draft.text)))
+function read(input: Input, given: Typed | undefined): unknown {
+  if (given === undefined && input.initial !== undefined) return input.initial;
+  const typed = given ?? firstTyped(input);
+  if (input.kind !== 'number') return valueOf(typed);
+  if (typed.text.trim() === '' || Number.isNaN(Number(typed.text)))
     throw new TypeError(`${input.label}: enter a number, such as 12.5`);
-  return Number(draft.text);
+  return Number(typed.text);
 }
 
-function Field({ input, draft, change }: { input: Input; draft: Draft; change: (draft: Draft) => void }): ReactNode {
+function Field({ input, typed, change }: { input: Input; typed: Typed; change: (typed: Typed) => void }): ReactNode {
   const { label, kind, hint, example } = input;
-  const typedKind = draft.kind === 'absent' ? draftOf(example ?? '').kind : draft.kind;
+  const typedKind = typed.kind === 'absent' ? typedOf(example ?? '').kind : typed.kind;
   const props = {
     'aria-label': label,
-    value: draft.kind === 'absent' ? '' : draft.text,
+    value: typed.kind === 'absent' ? '' : typed.text,
     placeholder: hint,
     spellCheck: false,
     autoCapitalize: 'off',
@@ -118,11 +137,11 @@ function Field({ input, draft, change }: { input: Input; draft: Draft; change: (
   return (
     <div className="field">
       <span>{label}</span>
-      <textarea {...props} rows={Math.min(12, draft.text.split('\n').length + Math.floor(draft.text.length / 50))} />
+      <textarea {...props} rows={Math.min(12, typed.text.split('\n').length + Math.floor(typed.text.length / 50))} />
       <select
         aria-label={`kind of ${label}`}
-        value={draft.kind}
-        onChange={({ target }) => change({ ...draft, kind: target.value as Draft['kind'] })}
+        value={typed.kind}
+        onChange={({ target }) => change({ ...typed, kind: target.value as Typed['kind'] })}
       >
         <option>text</option>
         <option>JSON</option>

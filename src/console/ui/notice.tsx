@@ -1,21 +1,15 @@
 /** What became of the last edit, if there is more to say than that it was saved. It outlives dialogs and pages. */
-import { type ReactNode, useSyncExternalStore } from 'react';
+import type { ReactNode } from 'react';
+import { SharedValue, useShared } from './shared-value.js';
 
-const listeners = new Set<() => void>();
-let notice: string | undefined;
+const notice = new SharedValue<string | undefined>(undefined);
 
 export function announce(text: string | undefined): void {
-  notice = text;
-  for (const listener of listeners) listener();
-}
-
-function subscribe(listener: () => void): () => void {
-  listeners.add(listener);
-  return () => listeners.delete(listener);
+  notice.set(text);
 }
 
 export function Notice(): ReactNode {
-  const text = useSyncExternalStore(subscribe, () => notice);
+  const text = useShared(notice);
   return (
     text !== undefined && (
       <p className="notice outcome" role="status">

@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { describe, expect, it, vi } from 'vitest';
 import { watch } from '../../../src/cli/data/data.js';
+import { withTerminal } from '../../../src/cli/data/process-terminal.js';
 import { blocksOf } from '../../example-code.js';
 import { SECRET } from '../../node/access/credentials.js';
 import { aClient, aNode, atTheEnd, urlOf } from '../../node/nodes.js';
@@ -30,7 +31,9 @@ it('watch ends when its output is closed', async () => {
   const write = vi
     .spyOn(process.stdout, 'write')
     .mockImplementation(() => process.stdout.emit('error', new Error('EPIPE')));
-  const watched = watch('calls', undefined, { at: urlOf(node) }).finally(() => write.mockRestore());
+  const watched = withTerminal(urlOf(node), new AbortController(), (terminal) =>
+    watch('calls', undefined, { terminal }),
+  ).finally(() => write.mockRestore());
   await expect(watched).resolves.toBeUndefined();
 });
 

@@ -2,6 +2,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { expect, it, vi } from 'vitest';
 import { keysAfter } from '../../../src/cli/data/data.js';
+import { terminalAt } from '../../../src/cli/data/process-terminal.js';
 import { readEvents } from '../../../src/cli/data/event-reader.js';
 import { Listener } from '../../../src/node/assembly/listener.js';
 import { aNode, atTheEnd, urlOf } from '../../node/nodes.js';
@@ -26,7 +27,7 @@ it('a live value continues after its connection has become silent without an err
   const at = `http://127.0.0.1:${(relay.address() as AddressInfo).port}`;
   // A busy machine can take longer than this limit for the first answer.
   const values = await vi.waitFor(async () => {
-    const attempt = readEvents(at, '/v1/registers/r', undefined, 500);
+    const attempt = readEvents(terminalAt(at), '/v1/registers/r', 500);
     expect((await attempt.next()).value).toBe(1);
     return attempt;
   });
@@ -40,7 +41,7 @@ it('a live value continues after its connection has become silent without an err
 it('a live value can contain the line separator of Unicode', async () => {
   const node = await aNode();
   node.store.register('r').set('a\u2028b');
-  const values = readEvents(urlOf(node), '/v1/registers/r');
+  const values = readEvents(terminalAt(urlOf(node)), '/v1/registers/r');
   expect((await values.next()).value).toBe('a\u2028b');
   await values.return(undefined);
 });
@@ -52,13 +53,13 @@ it('an answer that breaks off is reported as a failed connection', async () => {
   atTheEnd(() => void server.close());
   await new Promise((resolve) => void server.once('listening', resolve));
   const at = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  await expect(keysAfter('', '', 10, { at })).rejects.toMatchObject({ code: 'CONNECT_FAILED' });
+  await expect(keysAfter('', '', 10, terminalAt(at))).rejects.toMatchObject({ code: 'CONNECT_FAILED' });
 });
 
 it('a live value is refused by a node that is not ready', async () => {
   const listener = await Listener.open({ host: '127.0.0.1', port: 0 });
   atTheEnd(() => listener.close());
-  await expect(readEvents(listener.url, '/v1/registers/r').next()).rejects.toThrow('starting or stopping');
+  await expect(readEvents(terminalAt(listener.url), '/v1/registers/r').next()).rejects.toThrow('starting or stopping');
 });
 
 it('a live value continues after its node has refused it for a while', async () => {
@@ -74,7 +75,10 @@ it('a live value continues after its node has refused it for a while', async () 
   await new Promise((resolve) => void server.once('listening', resolve));
   const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   atTheEnd(() => warn.mockRestore());
-  const values = readEvents(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, '/v1/registers/r');
+  const values = readEvents(
+    terminalAt(`http://127.0.0.1:${(server.address() as AddressInfo).port}`),
+    '/v1/registers/r',
+  );
   expect([(await values.next()).value, (await values.next()).value]).toEqual([1, 2]);
   expect(warn).toHaveBeenCalledWith('SHUTTING_DOWN it stops; trying again\n');
   await values.return(undefined);

@@ -1,5 +1,6 @@
 import { describe, expect, it, vi } from 'vitest';
 import { LATER, type Steps } from '../../../src/base/steps.js';
+import { terminalAt } from '../../../src/cli/data/process-terminal.js';
 import { readEvents } from '../../../src/cli/data/event-reader.js';
 import { ConnectionMemory } from '../../../src/node/memory/connection-memory.js';
 import { type Attempt, ReadPace } from '../../../src/node/memory/read-pace.js';
@@ -116,7 +117,7 @@ const READS: Readonly<Record<string, (url: string) => Promise<unknown>>> = {
   'an HTTP read of bytes': (url) => fetchText(url, '/v1/registers/bytes'),
   'an HTTP query': (url) => fetchText(url, '/v1/collections/docs'),
   'an event stream': async (url) => {
-    const events = readEvents(url, '/v1/maps/docs:1');
+    const events = readEvents(terminalAt(url), '/v1/maps/docs:1');
     const { value } = (await events.next()) as { value: unknown };
     await events.return(undefined);
     return value;

@@ -2,6 +2,7 @@
 import { type ReactNode, useEffect, useState } from 'react';
 import { isPlainObject } from '../../../base/argument.js';
 import type { Database } from '../../../client/index.js';
+import { useDraft } from '../../editing/drafts.js';
 import { type Saver, useSaving } from '../../editing/saving.js';
 import { registerWrite } from '../../editing/writes.js';
 import { useAction, useClient } from '../../ui/hooks.js';
@@ -23,33 +24,15 @@ interface Draft {
   readonly seen: string | null;
 }
 
-/** The tab keeps a draft until it is saved or discarded. */
-function useDraft(params: Params) {
-  const { db, permissions } = useClient();
-  const item = `merganser-draft ${JSON.stringify([params['key'], params['collection'], params['prefix']])}`;
-  const { key, collection, prefix = '' } = params;
-  // Another token may have signed in at this tab since.
-  const mayRead =
-    key === undefined
-      ? permissions.allowsAll('read', collection === undefined ? prefix : `${collection}:`)
-      : permissions.allows('read', key);
-  const kept = mayRead ? sessionStorage.getItem(item) : null;
-  const [draft, setDraft] = useState(() => (kept === null ? undefined : (JSON.parse(kept) as Draft)));
-  const { run, error } = useAction();
-  const begin = (): void => run(async () => setDraft(await firstDraft(db, params)));
-  useEffect(() => void (draft === undefined && begin()), []);
-  const change = (part: Partial<Draft>): void => {
-    const next = { ...draft, ...part } as Draft;
-    setDraft(next);
-    sessionStorage.setItem(item, JSON.stringify(next));
-  };
-  return { draft, error, isKept: kept !== null, change, begin, forget: () => sessionStorage.removeItem(item) };
-}
-
 export function BoardEditor({ params }: { readonly params: Params }): ReactNode {
   const client = useClient();
   const { db, permissions } = client;
-  const { draft, error, isKept, change, begin, forget } = useDraft(params);
+  const { draft, isTouched, begin, change } = useDraft<Draft>(
+    `board ${JSON.stringify([params['key'], params['collection'], params['prefix']])}`,
+  );
+  const { run: load, error } = useAction();
+  const start = (): void => load(async () => begin(await firstDraft(db, params)));
+  useEffect(() => void (draft === undefined && start()), []);
   const [preview, setPreview] = useState<Board>();
   const { run, isBusy, hasConflict, refusal } = useSaving();
   useEffect(() => {
@@ -71,17 +54,21 @@ export function BoardEditor({ params }: { readonly params: Params }): ReactNode 
       mayGainExpiry: !permissions.allows('delete', key),
       prepare: () => registerWrite(client, key, JSON.parse(text)),
     });
-    forget();
+    begin(draft);
     go('board', { key });
   };
   return (
     <div className="own-board board-editor wide">
       <div className="board-head">
-        <input aria-label="Key of the board" value={key} onChange={({ target }) => change({ name: target.value })} />
+        <input
+          aria-label="Key of the board"
+          value={key}
+          onChange={({ target }) => change({ ...draft, name: target.value })}
+        />
         <a href="./docs/start/boards.html" target="_blank" rel="noreferrer">
           Tiles, units and thresholds
         </a>
-        {isKept && <button onClick={() => (forget(), begin())}>Discard draft</button>}
+        {isTouched && <button onClick={() => (begin(), start())}>Discard draft</button>}
         <button className="primary" disabled={isBusy} onClick={() => run(submit)}>
           {hasConflict ? 'Save anyway' : 'Save'}
         </button>
@@ -92,7 +79,7 @@ export function BoardEditor({ params }: { readonly params: Params }): ReactNode 
         rows={16}
         spellCheck={false}
         value={text}
-        onChange={({ target }) => change({ text: target.value })}
+        onChange={({ target }) => change({ ...draft, text: target.value })}
       />
       {preview && <BoardTiles board={preview} />}
     </div>

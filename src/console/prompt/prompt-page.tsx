@@ -1,45 +1,34 @@
 /** The page "Prompt". The arrow keys recall earlier lines. */
 import { type KeyboardEvent, type ReactNode, useEffect, useRef, useState } from 'react';
-import { execute, HELP } from './commands.js';
-import { reasonOf } from './format.js';
-import { useAction } from './ui/hooks.js';
-
-const MAX_LINES = 100;
-/** Outlives a visit to another page. */
-const transcript = [{ line: 'help', answer: HELP, hasFailed: false }];
+import { useShared } from '../ui/shared-value.js';
+import { enter, transcript } from './transcript.js';
 
 export function PromptPage(): ReactNode {
   const [line, setLine] = useState('');
   const [back, setBack] = useState(0);
-  const { run, isBusy } = useAction();
+  const entries = useShared(transcript);
+  const stop = entries.at(-1)?.stop;
   const log = useRef<HTMLDivElement>(null);
   useEffect(() => {
+    if (entries.length === 0) void enter('help');
     log.current?.scrollTo(0, log.current.scrollHeight);
-  }, [transcript.at(-1)]);
-  const enter = async (): Promise<void> => {
-    setLine('');
-    setBack(0);
-    try {
-      transcript.push({ line, answer: await execute(line), hasFailed: false });
-    } catch (error) {
-      transcript.push({ line, answer: reasonOf(error), hasFailed: true });
-    }
-    if (transcript.length > MAX_LINES) transcript.shift();
-  };
+  }, [entries]);
   const recall = (event: KeyboardEvent): void => {
     if (event.key !== 'ArrowUp' && event.key !== 'ArrowDown') return;
     event.preventDefault();
-    const steps = Math.min(transcript.length, Math.max(0, back + (event.key === 'ArrowUp' ? 1 : -1)));
+    const steps = Math.min(entries.length, Math.max(0, back + (event.key === 'ArrowUp' ? 1 : -1)));
     setBack(steps);
-    setLine(transcript[transcript.length - steps]?.line ?? '');
+    setLine(entries[entries.length - steps]?.line ?? '');
   };
   return (
     <section className="card wide prompt">
       <div role="log" ref={log}>
-        {transcript.map((each, i) => (
+        {entries.map((each, i) => (
           <pre key={i}>
             <b>› {each.line}</b>
-            <samp data-failed={each.hasFailed}>{each.answer}</samp>
+            <samp data-failed={each.hasFailed} aria-busy={each.stop !== undefined}>
+              {each.answer.replace(/\n$/, '') || (each.stop ? '' : '(empty)')}
+            </samp>
           </pre>
         ))}
       </div>
@@ -47,7 +36,9 @@ export function PromptPage(): ReactNode {
         className="toolbar"
         onSubmit={(event) => {
           event.preventDefault();
-          run(enter);
+          setLine('');
+          setBack(0);
+          void enter(line);
         }}
       >
         <input
@@ -62,8 +53,11 @@ export function PromptPage(): ReactNode {
           onChange={({ target }) => setLine(target.value)}
           onKeyDown={recall}
         />
-        <button className="primary" disabled={isBusy}>
+        <button className="primary" disabled={stop !== undefined}>
           Run
+        </button>
+        <button type="button" disabled={stop === undefined} onClick={stop}>
+          Stop
         </button>
       </form>
     </section>

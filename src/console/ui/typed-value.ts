@@ -2,12 +2,12 @@
 import { checkIntegers } from '../../base/json/json-encoder.js';
 import { fromJson, toJson } from '../../base/json/json-value.js';
 
-export interface Draft {
+export interface Typed {
   readonly kind: 'text' | 'JSON' | 'absent';
   readonly text: string;
 }
 
-export function draftOf(value: unknown): Draft {
+export function typedOf(value: unknown): Typed {
   if (value === undefined) return { kind: 'absent', text: '' };
   // A text area would change or hide other control characters.
   if (typeof value === 'string' && !/[^\P{Cc}\n\t]/u.test(value)) return { kind: 'text', text: value };
@@ -15,7 +15,7 @@ export function draftOf(value: unknown): Draft {
 }
 
 /** Errors: BAD_VALUE for an integer that would be rounded; TypeError for malformed JSON. */
-export function valueOf({ kind, text }: Draft): unknown {
+export function valueOf({ kind, text }: Typed): unknown {
   if (kind !== 'JSON') return kind === 'text' ? text : undefined;
   let value: unknown;
   try {
