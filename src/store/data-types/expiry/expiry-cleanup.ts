@@ -262,7 +262,7 @@ export class ExpiryCleanup {
       isPastEverywhere && !this.#access.isFenced && isOwnTask && !this.#keptExpiries.holdsBack(expiryCell);
     const leastMs = isOwnTask ? FIRST_RETRY_MS : FOREIGN_RETRY_MS;
     // An orphan has no age, and waits only for acknowledgements.
-    const waitedMs = expiresAt === ORPHANED && this.#replica.cluster.isLinkedToAll() ? 0 : ageMs;
+    const waitedMs = expiresAt === ORPHANED && isPastEverywhere && this.#replica.cluster.isLinkedToAll() ? 0 : ageMs;
     const retryMs = Math.min(Math.max(leastMs, waitedMs * RETRY_SHARE_OF_AGE), this.#maxRetryMs);
     if (!mayRemove) return expiryIndex.retryAfter(expiryCell, retryMs);
     this.#lastProgressAt = now;

@@ -26,7 +26,7 @@ type Method = (...operands: unknown[]) => unknown;
 
 /**
  * Undefined if the key is to be copied at once. Errors: BAD_KEY, KEY_TOO_LONG, SNAPSHOT_CLOSED.
- * @param owner stays reachable as long as the handle, because its collection would close the view
+ * @param owner stays reachable as long as the handle needs it, because its collection would close the view
  */
 export function lazyHandle(owner: { readonly view: SnapshotView }, type: TypeName, key: string): unknown {
   if (!Object.hasOwn(CLASSES, type)) return undefined;
@@ -34,17 +34,18 @@ export function lazyHandle(owner: { readonly view: SnapshotView }, type: TypeNam
   const reads: readonly PropertyKey[] = ELEMENT_READS[type as keyof typeof CLASSES];
   const { tag } = dataTypeOf(type).crdt;
   if (!owner.view.isReadByElements(key, tag)) return undefined;
-  let whole: object | undefined;
+  // The copy replaces the owner, so that a kept handle does not keep a forgotten snapshot open.
+  let source: typeof owner | InstanceType<typeof Class> = owner;
 
   function call(name: PropertyKey, method: Method, operands: unknown[]): unknown {
-    if (whole !== undefined || !reads.includes(name))
-      return method.apply((whole ??= new Class(owner.view.accessTo(key), key)), operands);
+    if ('view' in source && !reads.includes(name)) source = new Class(source.view.accessTo(key), key);
+    if (!('view' in source)) return method.apply(source, operands);
     function* read(access: Access): Steps<unknown> {
       // The memory of the copy is checked between steps.
       yield;
       return method.apply(new Class(access, key), operands);
     }
-    return finish(owner.view.readElementInSteps(key, tag, operands[0] as string, read));
+    return finish(source.view.readElementInSteps(key, tag, operands[0] as string, read));
   }
 
   return new Proxy(Object.assign(Object.create(Class.prototype) as object, { key }), {
