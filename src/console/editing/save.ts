@@ -99,10 +99,10 @@ async function conditionOf(db: Database, edit: Edit, signal: AbortSignal): Promi
   return whole ?? (element === undefined ? undefined : versionOf(db, key, { signal, element }));
 }
 
-/** Undefined if there is too much to have one. */
+/** Undefined if there is too much to have one, or the node is too old to give that of an element. */
 export function versionOf(db: Database, ...operands: Parameters<Database['version']>): Promise<string | undefined> {
   return db.version(...operands).catch((error: unknown) => {
-    if (isRefusal(error, 'BAD_ARGUMENT')) return undefined;
+    if (isRefusal(error, 'BAD_ARGUMENT') || isRefusal(error, 'UNSUPPORTED_VERSION')) return undefined;
     throw error;
   });
 }

@@ -16,7 +16,9 @@ export async function missingAtHolders({ map, requests, self }: Partitions): Pro
   const holders = map.partitions.flatMap((partition) => {
     const servers = map.servers(partition);
     const near = servers.filter(({ region }) => region === map.settings.region);
-    return (near.length > 0 ? near : servers).map(({ node }) => node);
+    // Clients pass over a near copy that is about to stop.
+    const isNearFirst = near[0] === servers[0];
+    return (isNearFirst ? near : servers).map(({ node }) => node);
   });
   const ask = async (node: string): Promise<readonly string[]> => {
     const answer = await requests.send(node, { path: '/console/cluster?own', signal: AbortSignal.timeout(ANSWER_MS) });
