@@ -48,6 +48,7 @@ export async function backup(
     const text = `${file === STDIO ? 'backup' : file}: ${summaryOf(result)}, ${formatBytes(size)}`;
     report(summaryOutput, json, { file, bytes: size, ...result }, text);
     warnOfObjects(result);
+    warnOfDeletions(result);
   } finally {
     progress.clear();
   }
@@ -109,6 +110,12 @@ function warnOfDocuments({ skippedDocuments = 0, skippedKeys = [], unstoredColle
   }
   for (const name of unstoredCollections.map(printable))
     process.stderr.write(`! the backing store has no document of ${name}; refill it with merganser save ${name}\n`);
+}
+
+function warnOfDeletions({ deletionsWaitFor }: BackupSummary): void {
+  if (deletionsWaitFor === undefined) return;
+  const cause = `the backup still has traces of deleted keys, which wait for ${deletionsWaitFor.map(printable).join(', ')}`;
+  process.stderr.write(`! ${cause}; merganser compact says how to end that\n`);
 }
 
 /** Warns if object storage has content that is neither in the backup nor in an external backing store. */

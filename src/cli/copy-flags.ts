@@ -4,6 +4,11 @@ import { printable } from '../base/printable.js';
 import type { CopyOptions } from '../node/storage/copy-options.js';
 import type { CopyReport } from '../node/storage/copy-report.js';
 
+const REFUSALS = [
+  'a bounded counter needs --bounded, the same bounds, and the rights for its value',
+  'a custom type needs a format that reads and writes; otherwise copy its keys yourself',
+];
+
 export function addCopyOptions(command: Command): Command {
   return command
     .addOption(new Option('--add', 'add amounts and merge members into the keys that exist').conflicts('replace'))
@@ -41,7 +46,7 @@ export function concludeCopy(report: CopyReport, { add = false, dryRun = false }
     ...list(replaced, `replace ${replaced} keys`, report.replacedKeys),
     ...list(bounded, `${dryRun ? 'write' : 'wrote'} ${rights}`, report.boundedKeys),
     ...list(refused, `${dryRun ? '' : 'could '}not write ${refused} keys`, report.refusedKeys),
-    ...(refused > 0 ? ['a bounded counter needs --bounded, the same bounds, and the rights for its value'] : []),
+    ...(refused > 0 ? REFUSALS : []),
     ...list(
       differing,
       `${dryRun ? 'skip' : 'skipped'} ${differing} keys that exist with other content`,

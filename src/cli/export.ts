@@ -116,7 +116,7 @@ export function summaryOf(
   ];
   if (existing > 0) parts.push(`${existing} left as they are, because they exist (--replace replaces them)`);
   if (expired > 0) parts.push(`${expired} expired`);
-  if (omitted > 0) parts.push(`${omitted} gauges, presences or bounded counters omitted`);
+  if (omitted > 0) parts.push(`${omitted} gauges, presences, bounded counters or custom types omitted`);
   return parts.join(', ');
 }
 

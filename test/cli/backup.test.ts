@@ -287,7 +287,7 @@ it('export and import move keys as JSON lines', async () => {
   expect(trial.out).toMatch('nothing changed; an import would create 2 keys');
   expect(other.store.size).toBe(0);
   const imported = await run(['import', file, '--at', urlOf(other)]);
-  expect(imported.out).toBe('2 keys imported, 1 gauges, presences or bounded counters omitted\n');
+  expect(imported.out).toBe('2 keys imported, 1 gauges, presences, bounded counters or custom types omitted\n');
   expect([other.store.counter('calls').value(), other.store.set('agents').values()]).toEqual([5, ['ann']]);
   await writeFile(file, '{"key":"calls","type":"counter","value":1}\n{"key":"x"}\n');
   const wrong = await run(['import', file, '--replace', '--at', urlOf(other)]);

@@ -34,6 +34,7 @@ export function createCompaction(parts: NodeParts, routine: CompactionOptions['r
     now: () => parts.driver.now(),
     pause: (ms) => parts.waits.waitUntil(() => false, Math.ceil(ms)),
     onError: (error) => parts.internalErrors.reportTask(error),
+    setAside: async () => (await parts.dataFolder?.setAside()) ?? [],
     async rewriteFiles() {
       const left = (await parts.dataFolder?.rewrite()) ?? [];
       const slices = parts.host === undefined ? await parts.objects.deleteGarbage() : 0;

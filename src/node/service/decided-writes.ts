@@ -31,7 +31,13 @@ export type Redo = readonly [transaction: Uint8Array, details: string];
 export type WriteDecisions = Pick<Decisions<Redo>, 'areNeeded' | 'isPaused' | 'run' | 'openWritesOf'>;
 
 /** The arguments of `Once.rememberResult`, for a reply that a retry must get again. */
-export type KeptReply = readonly [name: HashedName, content: WriteContent, hash: string, reply: unknown];
+export type KeptReply = readonly [
+  name: HashedName,
+  content: WriteContent,
+  hash: string,
+  reply: unknown,
+  hasData: boolean,
+];
 
 interface Details {
   /** Under this name, the executions of the origin and of the decider count once. */

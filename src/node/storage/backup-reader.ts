@@ -11,7 +11,7 @@ import { printable } from '../../base/printable.js';
 import type { Engine } from '../../store/engine.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import type { ClusterSecret } from '../access/secret.js';
-import type { BackupEnd, BackupHeader, BackupSummary } from './backup-summary.js';
+import { type BackupEnd, type BackupHeader, type BackupSummary, waitingFor } from './backup-summary.js';
 import { SignedRecords } from './backup-signature.js';
 import { FORMAT, PARTITIONED_FORMAT, SLICES_FORMAT } from './backup.js';
 import { type Readable, RecordReader } from './records.js';
@@ -95,8 +95,14 @@ export function fieldsOf(record: Uint8Array): Readonly<Record<string, unknown>> 
 }
 
 /** Errors: BAD_BACKUP. */
-export function endOf({ time, keys, lacksObjectBytes }: Readonly<Record<string, unknown>>): BackupEnd {
-  return { time: checkText('time', time), keys: Number(keys), ...(lacksObjectBytes === true && { lacksObjectBytes }) };
+export function endOf(fields: Readonly<Record<string, unknown>>): BackupEnd {
+  const { time, keys, lacksObjectBytes, deletionsWaitFor = [] } = fields;
+  return {
+    time: checkText('time', time),
+    keys: Number(keys),
+    ...(lacksObjectBytes === true && { lacksObjectBytes }),
+    ...waitingFor([deletionsWaitFor].flat().map((node) => checkText('deletionsWaitFor', node))),
+  };
 }
 
 /** Throws BAD_BACKUP unless the backup has `count` partitions. */
@@ -191,7 +197,8 @@ function explainError(error: unknown): unknown {
 
 /** Parses the first record. Errors: BAD_BACKUP if the file is not a backup, or has a newer format. */
 function parseHeader(record: Uint8Array | undefined): BackupHeader {
-  const { merganserBackup, cluster, node, lacksObjectBytes, partitions, protocol } = parseUnverified(record);
+  const { merganserBackup, cluster, node, lacksObjectBytes, partitions, protocol, marksCopies } =
+    parseUnverified(record);
   const isPartitioned =
     (merganserBackup === PARTITIONED_FORMAT || merganserBackup === SLICES_FORMAT) && Number.isInteger(partitions);
   if (typeof merganserBackup !== 'number')
@@ -207,6 +214,7 @@ function parseHeader(record: Uint8Array | undefined): BackupHeader {
     node: checkText('node', node),
     ...(isPartitioned && { partitions: partitions as number }),
     ...(typeof protocol === 'number' && { protocol }),
+    ...(marksCopies === true && { marksCopies }),
     ...(lacksObjectBytes === true && { lacksObjectBytes }),
   };
 }

@@ -14,6 +14,8 @@ export interface BackupHeader {
   readonly partitions?: number;
   /** The version of the protocol that the data needs, from 6 on. */
   readonly protocol?: number;
+  /** Set if all members ran release 0.10 or later, whose restores remember what they have added to a key. */
+  readonly marksCopies?: true;
   /** Set by earlier releases, whose backups have no bytes of objects, if a bucket without a backing store had objects. */
   readonly lacksObjectBytes?: true;
 }
@@ -26,6 +28,13 @@ export interface BackupEnd {
   readonly keys: number;
   /** Set if no reachable node had the bytes of some objects. */
   readonly lacksObjectBytes?: true;
+  /** Set if the backup still names deleted keys, because these members or evicted servers are away. */
+  readonly deletionsWaitFor?: readonly string[];
+}
+
+/** @internal */
+export function waitingFor(nodes: readonly string[]): Pick<BackupEnd, 'deletionsWaitFor'> {
+  return nodes.length === 0 ? {} : { deletionsWaitFor: [...new Set(nodes)] };
 }
 
 /** What a restore has done with the keys that were deleted after the backup. */

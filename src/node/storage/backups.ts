@@ -1,6 +1,7 @@
 /** Writes backups of a running node, and merges them into it. backup.ts has their format. */
 import { MerganserError } from '../../base/error.js';
 import { toTimestamp } from '../../base/hlc.js';
+import { MARKED_COPIES } from '../../base/protocol-version.js';
 import type { Engine } from '../../store/engine.js';
 import type { ClusterSecret } from '../access/secret.js';
 import type { NodeLog } from '../runtime/log.js';
@@ -32,8 +33,8 @@ export interface BackupsOptions {
   readonly slices: () => BackupSlices | undefined;
   /** Undefined if the node saves no documents in backing stores. */
   readonly collections: () => BackedCollections | undefined;
-  /** Resolves once the store has no traces of the keys whose deletion all members have. */
-  readonly purge: () => Promise<void>;
+  /** Resolves once the store has no traces of the keys whose deletion all members have, with those for which others wait. */
+  readonly purge: () => Promise<readonly string[]>;
   /** A settled read. */
   readonly settled: () => Promise<void>;
   /** Called in the turn of the event loop in which a backup has been merged. */
@@ -57,10 +58,12 @@ export class Backups {
 
   async *#stream(): AsyncGenerator<Uint8Array, void, undefined> {
     const { store, cluster, secret, log } = this.#options;
-    await this.#options.purge();
+    const deletionsWaitFor = await this.#options.purge();
+    if (deletionsWaitFor.length > 0) log.warn({ deletionsWaitFor }, 'a backup still names deleted keys');
+    const marksCopies = store.gate.allows(MARKED_COPIES);
     const slices = await this.#options.slices()?.beginBackup();
     try {
-      yield* writeBackup(store.replica, cluster, secret, slices);
+      yield* writeBackup(store.replica, cluster, secret, { slices, marksCopies, deletionsWaitFor });
     } catch (error) {
       // Log the reason, because a download that has begun can no longer report it to the client.
       if (error instanceof MerganserError) log.warn({ code: error.code }, `ended a backup: ${error.message}`);
@@ -108,7 +111,7 @@ export class Backups {
       onRestored();
       const { skipped = [], deleted = 0, unstored = [] } = documents ?? {};
       for (const key of skipped) log.warn({ key }, 'left out an unsaved change of the backup; a later version stays');
-      const copied = await undeletion?.run(options);
+      const copied = await undeletion?.run(summary, options);
       const undeleted = copied?.imported ?? 0;
       return {
         ...summary,
@@ -127,7 +130,7 @@ export class Backups {
     const { replace = false, dryRun = false, prefix = '', to } = options;
     const [summary, undeletion] = await this.read(backup, options.unsigned === true);
     let copied: CopySummary;
-    if (to === undefined) copied = await undeletion.run(options);
+    if (to === undefined) copied = await undeletion.run(summary, options);
     else {
       const lines = exportKeys(undeletion.backup, prefix);
       copied = await importKeys(

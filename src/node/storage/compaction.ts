@@ -17,6 +17,7 @@ import { RESERVED } from '../../store/replica/reserved-names.js';
 import { mayWriteInBackground } from '../../store/writes/background-writes.js';
 import { HASHED_TOMBSTONES } from '../../store/writes/escrow/deleted-counters.js';
 import { Turn } from '../../system/turn.js';
+import { eraseRepliesInSessions } from './erased-replies.js';
 
 const HOUR_MS = 3_600_000;
 /** The first run is early, so that a node that restarts daily compacts too. Each begins up to an hour later. */
@@ -25,6 +26,8 @@ const ROUTINE: Routine = { firstMs: HOUR_MS, everyMs: 10 * HOUR_MS, staggerMs: H
 const REQUEST_MS = 24 * HOUR_MS;
 /** A purge ends if no trace has gone for this long. */
 const PATIENCE_MS = 5000;
+/** The same for a backup while a member is away, when some traces are likely to stay. */
+const SHORT_PATIENCE_MS = 1500;
 /** A member that has not begun within this time is not awaited. */
 const BEGIN_MS = 30_000;
 const POLL_MS = 50;
@@ -52,6 +55,8 @@ export interface CompactionOptions {
   readonly pause: (ms: number) => Promise<void>;
   /** Rewrites the files. Returns what is left in them. */
   readonly rewriteFiles: () => Promise<readonly string[]>;
+  /** Names the files that only the operator may delete. */
+  readonly setAside: () => Promise<readonly string[]>;
   readonly onError: (error: unknown) => void;
   readonly routine?: Routine | undefined;
 }
@@ -102,11 +107,17 @@ export class Compaction {
     this.#request('purge');
   }
 
-  /** Before a backup: resolves once it would not name a key whose deletion all members have. */
-  async purge(): Promise<void> {
-    if (!this.#mayWrite || this.obstacles().length > 0) return;
-    await this.#purging;
-    await this.#inBackground(this.#purge(false, false));
+  /**
+   * Before a backup: resolves once it would not name a key whose deletion all members have. Returns the obstacles, if
+   * traces stay.
+   */
+  async purge(): Promise<string[]> {
+    if (!this.#mayWrite) return [];
+    const patienceMs = this.obstacles().length > 0 ? SHORT_PATIENCE_MS : PATIENCE_MS;
+    if (patienceMs === PATIENCE_MS) await this.#purging;
+    let size = 0;
+    await this.#inBackground(this.#purge(false, false, patienceMs).then((traces) => ({ size } = traces)));
+    return size > 0 ? this.obstacles() : [];
   }
 
   /** Compacts at all members, and waits for those that are up. Errors: SHUTTING_DOWN, and those of writes. */
@@ -130,7 +141,9 @@ export class Compaction {
         : 'it has not answered, and compacts when it serves again';
       return (reportOf(node)?.waiting ?? [unanswered]).map((text) => `${node}: ${text}`);
     });
-    const evicted = this.#store.frontier.evicted.map((node) => `${node}: it is evicted; erase its data folder`);
+    const evicted = this.#store.frontier.evicted.map(
+      (node) => `${node}: it is evicted; erase its data folder, and then run merganser rights --recover`,
+    );
     return { waiting: [...reported, ...evicted] };
   }
 
@@ -199,28 +212,30 @@ export class Compaction {
     const { size, held } = await this.#purge(/* isThorough */ true, isRequested);
     const obstacles = this.obstacles();
     const cause = obstacles.length > 0 ? `wait for ${obstacles.join(', ')}` : 'are still needed; repeat this later';
-    const holders = 'a subscription, a snapshot, a session with exactlyOnce or a member of an older release';
+    const holders =
+      'a subscription, a snapshot, a session with exactlyOnce, a failover within the last hour, or an older release';
     const waiting = [
       ...(size > 0 ? [`${size} traces of deleted keys ${cause}`] : []),
       ...(held > 0 ? [`the names of ${held} deleted keys stay for ${holders}`] : []),
       ...(await this.#options.rewriteFiles()),
     ];
     if (waiting.length === 0) this.#cleanAtWrites = writes;
-    return waiting;
+    return [...waiting, ...(await this.#options.setAside())];
   }
 
   /** @param isRequested whether the other members purge too */
-  async #purge(isThorough: boolean, isRequested: boolean): Promise<Traces> {
+  async #purge(isThorough: boolean, isRequested: boolean, patienceMs = PATIENCE_MS): Promise<Traces> {
     const { now, pause } = this.#options;
     const traces = new Traces(accessOf(this.#store), this.#store.ids);
     await new Turn().run(traces.find(isThorough));
     if (traces.needsOthers && !isRequested && this.#mayWrite) this.#purgedTicket = this.#request('purge');
-    for (let [size, shrunkAt] = [traces.size, now()]; traces.size > 0 && now() - shrunkAt < PATIENCE_MS;) {
+    for (let [size, shrunkAt] = [traces.size, now()]; traces.size > 0 && now() - shrunkAt < patienceMs;) {
       // The pause grows with the work of an update.
       await pause(POLL_MS + traces.size / 200);
       await new Turn().run(traces.update());
       if (traces.size < size) [size, shrunkAt] = [traces.size, now()];
     }
+    if (this.#mayWrite) await new Turn().run(eraseRepliesInSessions(this.#store));
     return traces;
   }
 }

@@ -9,7 +9,6 @@ import { Turn } from '../../system/turn.js';
 import type { Access } from '../../store/writes/access.js';
 import { KeyCollector } from '../../store/replica/changes/key-collector.js';
 import { POLICY_PREFIX, type StoredPolicy } from '../../store/features/collections/policy.js';
-import { dataTypeOf } from '../../store/data-types/data-type.js';
 import type { Engine } from '../../store/engine.js';
 import type { BoundedLine } from './bounded-copy.js';
 import { DELETED, exportKeys, readExportedKey } from './export.js';
@@ -55,10 +54,8 @@ function lineOf(change: ChangeLine): Uint8Array {
   return utf8(`${JSON.stringify(change)}\n`);
 }
 
-/** Like `readExportedKey`, but also names a key that is gone or has no format. */
+/** Like `readExportedKey`, but also names a key that is gone. */
 export function* readChange(access: Access, key: string): Batches<ChangedKey> {
-  const type = access.typeOf(key);
-  if (type === undefined || dataTypeOf(type).format === undefined)
-    return yield [{ key, type: type ?? DELETED, value: null }];
+  if (access.typeOf(key) === undefined) return yield [{ key, type: DELETED, value: null }];
   yield* readExportedKey(access, key);
 }

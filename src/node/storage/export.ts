@@ -15,11 +15,11 @@ import { bounded, boundsOf, isDurableOnly } from '../../crdt/bounded/bounded.js'
 import type { Access } from '../../store/writes/access.js';
 import { makeRoomForJson } from '../../store/api/export/parsed-size.js';
 import { readPlainKey } from '../../store/api/export/plain-key.js';
+import { dataTypeOf } from '../../store/data-types/data-type.js';
 import type { PlainKey } from '../../store/data-types/formats/key-format.js';
 import type { SnapshotView } from '../../store/features/snapshots/snapshot-view.js';
-import type { BoundedLine } from './bounded-copy.js';
 import { type CopyOptions, renamed } from './copy-options.js';
-import { type CopySummary, KeyCopy } from './key-copy.js';
+import { type CopySummary, KeyCopy, type Line } from './key-copy.js';
 import { linesIn } from './lines.js';
 import { Turn } from '../../system/turn.js';
 import type { UnloadedDocuments } from '../../objects/documents/unloaded-documents.js';
@@ -103,9 +103,12 @@ export async function* exportKeys(
   }
 }
 
-/** Like `readPlainKey`, but a bounded counter has its bounds. */
-export function* readExportedKey(access: Access, key: string): Batches<BoundedLine> {
-  if (access.typeOf(key) !== 'bounded') return yield* readPlainKey(access, key);
+/** Like `readPlainKey`, but a bounded counter has its bounds, and a key without a format is named. */
+export function* readExportedKey(access: Access, key: string): Batches<Line> {
+  const type = access.typeOf(key);
+  if (type !== undefined && dataTypeOf(type).format === undefined)
+    return yield [{ key, type, value: null, opaque: true }];
+  if (type !== 'bounded') return yield* readPlainKey(access, key);
   const { cells, slots } = access.replica;
   const head = cells.head(access.readableCell(bounded.tag, key));
   const settings = { bounds: boundsOf(slots, head), ...(isDurableOnly(slots, head) && { durableOnly: true as const }) };

@@ -7,7 +7,8 @@
  *   compare   it stays as it is, and counts as skipped unless it equals the lines
  *
  * Invariant: the amounts of a line are added once, because they are written with a mark (added-marks.ts). Only a plain
- * import saves that memory, unless it brings back keys of a deleted prefix, which a restore might then add again.
+ * import saves that memory, unless it brings back keys of a deleted prefix. Elsewhere a later restore cannot tell what
+ * it has brought back, and adds nothing (unmarked-copies.ts).
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -21,6 +22,7 @@ import type { ImportSummary, KeyImport } from '../../store/api/export/key-import
 import { waitForOtherImports } from '../../store/api/export/partial-key.js';
 import { checkSetting, isImportable, plainWrites, readPlainKey } from '../../store/api/export/plain-key.js';
 import { accessOf } from '../../store/api/store.js';
+import { dataTypeOf } from '../../store/data-types/data-type.js';
 import { isIncomplete } from '../../store/data-types/expiry/key-expiry.js';
 import type { PlainKey } from '../../store/data-types/formats/key-format.js';
 import type { Engine } from '../../store/engine.js';
@@ -28,6 +30,7 @@ import { addedMarksOf, type Mark } from '../../store/features/erasure/added-mark
 import { Additions, hasAmounts, insertIntoList } from '../../store/features/erasure/additions.js';
 import { testOfDeletedPrefixes } from '../../store/features/erasure/deleted-prefixes.js';
 import type { DeletedWrites, Fate } from '../../store/features/erasure/deleted-writes.js';
+import { noteUnmarkedCopy } from '../../store/features/erasure/unmarked-copies.js';
 import type { Access } from '../../store/writes/access.js';
 import { Turn } from '../../system/turn.js';
 import { type BoundedLine, writeBounded } from './bounded-copy.js';
@@ -39,6 +42,8 @@ export type CopySummary = ImportSummary & CopyReport;
 export interface Line extends BoundedLine {
   /** The name of the key at its source, if that is another key. */
   readonly from?: string;
+  /** Set if the line only names a key, because its type has no format. The importing node need not know that type. */
+  readonly opaque?: true;
 }
 
 interface KeyCopyOptions extends CopyOptions {
@@ -108,8 +113,9 @@ export class KeyCopy {
     if (this.#current !== undefined && (this.#current.key !== line.key || this.#current.type !== line.type))
       this.checkComplete();
     if (line.type === 'bounded') return yield* this.#addBounded(line);
+    if (!canBeCopied(line)) return this.#omit(line);
     const current = (this.#current ??= yield* this.#begin(line));
-    if (current.way === 'import') yield* this.#importer.add(plain);
+    if (current.way === 'import') yield* this.#import(current, plain);
     if (current.way !== 'import' || current.needsMark) {
       current.lines++;
       current.digest = nextDigest(current.digest, plain);
@@ -154,6 +160,21 @@ export class KeyCopy {
     this.#options.onSkipped?.(key, code);
   }
 
+  /** A move must not go on to erase the key. */
+  #omit({ key, from, more }: Line): void {
+    if (more === true) return;
+    this.#counts.omitted++;
+    if (from !== undefined || this.#options.add === true) this.refuse(key, 'UNKNOWN_TYPE');
+  }
+
+  *#import({ needsMark, type }: Current, plain: PlainKey): Steps<void> {
+    const isUnmarked = !needsMark && this.#options.dryRun !== true && isImportable(type) && hasAmounts(plain);
+    // A crash may end the import between its steps, and a backup may be taken there.
+    if (isUnmarked) noteUnmarkedCopy(this.#access);
+    yield* this.#importer.add(plain);
+    if (isUnmarked) noteUnmarkedCopy(this.#access);
+  }
+
   *#begin({ key, type, from, expireAt }: Line): Steps<Current> {
     const [store, { add, replace, history }] = [this.#store, this.#options];
     const isShare = type !== 'bounded' && !isImportable(type);
@@ -172,7 +193,10 @@ export class KeyCopy {
     const fate = mark !== undefined && (known !== 'kept' || type === 'stream') ? 'deleted' : known;
     const fateOf = (element?: string): Fate => {
       if (source !== key) return 'deleted';
-      return (element === undefined ? fate : history?.ofElement(type, key, element)) ?? 'unknown';
+      const found = (element === undefined ? fate : history?.ofElement(type, key, element)) ?? 'unknown';
+      return found === 'deleted' && mark === undefined && history?.mayHaveUnmarkedCopy(key) === true
+        ? 'unknown'
+        : found;
     };
     let way: Current['way'] = 'compare';
     if (isShare || replace === true || (isNew && (!needsMark || (present !== undefined && add !== true))))
@@ -286,7 +310,7 @@ export class KeyCopy {
   /** Without the option `bounded`, only a restore writes one, and only if it is missing under its own name. */
   *#addBounded(line: Line): Steps<void> {
     const [store, { key, expireAt }] = [this.#store, line];
-    const { add, bounded, dryRun, history, replace, to } = this.#options;
+    const { add, bounded, dryRun, history, replace } = this.#options;
     const current = yield* this.#begin(line);
     const { isNew, mark } = current;
     [current.lines, current.digest] = [1, nextDigest('', line)];
@@ -303,7 +327,7 @@ export class KeyCopy {
     if (bounded !== true && !(isNew && history !== undefined)) {
       this.#counts.omitted++;
       // A plain import only counts it, so that every export opens. A move must not go on to erase it.
-      const isPlain = add !== true && replace !== true && to === undefined && history === undefined;
+      const isPlain = add !== true && replace !== true && line.from === undefined && history === undefined;
       return isPlain ? undefined : this.refuse(key, 'NOT_ALLOWED');
     }
     try {
@@ -311,6 +335,7 @@ export class KeyCopy {
         this.#commit(current, line, current.needsMark, () => {
           if (!isNew && !isBounded) store.delete(key);
           writeBounded(store, line, /* adds */ replace !== true);
+          if (!current.needsMark) noteUnmarkedCopy(this.#access);
         });
     } catch (error) {
       store.checkWritable();
@@ -336,6 +361,11 @@ export class KeyCopy {
     const keys = (this.#report[`${kind}Keys`] ??= []) as string[];
     if (keys.length < listedKeys(this.#options.dryRun === true)) keys.push(key);
   }
+}
+
+/** False for an application's own type whose format lacks a way to read or to write. Errors: BAD_ARGUMENT. */
+export function canBeCopied({ type, opaque }: Pick<Line, 'type' | 'opaque'>): boolean {
+  return opaque !== true && (type === 'bounded' || isImportable(type) || dataTypeOf(type).share !== undefined);
 }
 
 /** The line that an export would have. */

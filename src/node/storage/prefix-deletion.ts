@@ -6,12 +6,15 @@ import { MerganserError } from '../../base/error.js';
 import { ITEMS_PER_STEP, LATER, type Steps } from '../../base/steps.js';
 import { utf8 } from '../../base/text.js';
 import { bounded } from '../../crdt/bounded/bounded.js';
+import { expiry } from '../../crdt/scalars/expiry.js';
 import type { BackedCollections } from '../../objects/documents/backed-collections.js';
 import type { PrefixDeletionAnswer, PrefixDeletionRequest } from '../../protocol/prefix-deletion.js';
 import { accessOf } from '../../store/api/store.js';
+import { hasGivenExpiry, keepExpiryOfDeleted } from '../../store/data-types/expiry/key-expiry.js';
 import type { Engine } from '../../store/engine.js';
 import { addedMarksOf } from '../../store/features/erasure/added-marks.js';
 import { noteDeletedPrefix } from '../../store/features/erasure/deleted-prefixes.js';
+import { hasLiveKey } from '../../store/replica/cells/same-name.js';
 import { inParallel } from '../../system/in-parallel.js';
 import { Turn } from '../../system/turn.js';
 
@@ -41,7 +44,7 @@ export async function deletePrefix(
   if (!deletion.isAtLimit && parts.collections !== undefined) await deletion.deleteStored(parts.collections);
   const more = deletion.isAtLimit;
   if (!more && !request.dryRun) {
-    await new Turn().run(deletion.deleteUnusedCounters());
+    await new Turn().run(deletion.deleteRemains());
     noteDeletedPrefix(accessOf(store), request.prefix, seen);
     parts.complete();
   }
@@ -93,18 +96,22 @@ class Deletion {
     }
   }
 
-  /** A refused debit leaves the bounds of a counter behind, although no key exists. */
-  *deleteUnusedCounters(): Steps<void> {
-    const store = this.#store;
-    const { cells, ghosts } = store.replica;
+  /** Without a key, a refused debit leaves the bounds of a counter behind, and a `take` the expiry. */
+  *deleteRemains(): Steps<void> {
+    const [store, access] = [this.#store, accessOf(this.#store)];
+    const { cells, cluster, ghosts } = store.replica;
     const prefix = utf8(this.#request.prefix);
-    if (!ghosts.hasUnusedCounters || store.replica.cluster.absent().length > 0) return;
+    const hasBounds = ghosts.hasUnusedCounters && cluster.absent().length === 0;
     for (let cell = 1; cell < cells.end; cell++) {
       if (cell % ITEMS_PER_STEP === 0) yield;
       while (store.replica.overlay !== undefined) yield LATER;
       cells.records.packIfDue();
-      if (!cells.exists(cell) || cells.tag(cell) !== bounded.tag || !cells.keyStartsWith(cell, prefix)) continue;
-      if (store.type(cells.name(cell)) === undefined) store.delete(cells.name(cell));
+      const tag = cells.exists(cell) && !cells.isChild(cell) ? cells.tag(cell) : undefined;
+      if ((tag !== expiry.tag && !(hasBounds && tag === bounded.tag)) || !cells.keyStartsWith(cell, prefix)) continue;
+      const key = cells.name(cell);
+      if (hasLiveKey(store.replica, key)) continue;
+      if (tag === bounded.tag) store.delete(key);
+      else if (hasGivenExpiry(access, key)) store.withoutMemoryCheck(() => keepExpiryOfDeleted(access, key));
     }
   }
 

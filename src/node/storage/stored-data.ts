@@ -44,7 +44,7 @@ export interface StoredDataOptions {
 }
 
 /** Old data that a reset, a split or a damaged journal has left for the operator. */
-const SET_ASIDE = /\.(?:evicted|damaged)$|^before-split-/;
+const SET_ASIDE = /\.(?:evicted|damaged|reset)$|^before-split-/;
 const UNREAD = { bytes: 0, missingBytes: 0, checkpoint: undefined, problem: undefined, damage: undefined };
 
 export class StoredData implements DiskPort {
@@ -144,15 +144,20 @@ export class StoredData implements DiskPort {
 
   /** Rewrites the files that can have deleted data. Returns what is left, in sentences. */
   async rewrite(): Promise<string[]> {
-    const { folder, store } = this.#options;
+    const { store } = this.#options;
     const left: string[] = [];
     if (!(await this.journal.rewrite()))
       left.push(`its journal could not be rewritten: ${this.journal.status.problem ?? 'the volume lacks room'}`);
     const { disk } = store.replica;
     if (disk !== undefined && !(await new Turn().run(disk.scrub()))) left.push('its spill file could not be rewritten');
-    const old = (await folder.names()).filter((name) => SET_ASIDE.test(name));
-    if (old.length > 0) left.push(`it keeps ${old.join(', ')} in ${folder.path} for you; delete them`);
     return left;
+  }
+
+  /** Names the old files that no rewrite removes, in a sentence if there are any. */
+  async setAside(): Promise<string[]> {
+    const { folder } = this.#options;
+    const old = (await folder.names()).filter((name) => SET_ASIDE.test(name));
+    return old.length > 0 ? [`it keeps ${old.join(', ')} in ${folder.path} for you; delete them`] : [];
   }
 
   /** Flushes the last changes and unlocks the folder. Returns whether the folder has all writes. */

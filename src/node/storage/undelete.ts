@@ -16,9 +16,10 @@ import { inParallel } from '../../system/in-parallel.js';
 import type { UnloadedDocuments } from '../../objects/documents/unloaded-documents.js';
 import { Turn } from '../../system/turn.js';
 import { dataTypeOf } from '../../store/data-types/data-type.js';
+import type { BackupHeader } from './backup-summary.js';
 import type { CopyOptions } from './copy-options.js';
 import { readExportedKey } from './export.js';
-import { asExported, type CopySummary, digestOfKey, KeyCopy } from './key-copy.js';
+import { asExported, canBeCopied, type CopySummary, digestOfKey, KeyCopy } from './key-copy.js';
 
 const KEYS_AT_ONCE = 1000;
 const MAX_LOGGED_KEYS = 10_000;
@@ -53,10 +54,10 @@ export class Undelete {
   }
 
   /** Writes the keys under their own names. Errors: OUT_OF_MEMORY, and that of a store that refuses all writes. */
-  async run(options: CopyOptions): Promise<CopySummary> {
+  async run({ marksCopies }: BackupHeader, options: CopyOptions): Promise<CopySummary> {
     await this.load();
     const turn = new Turn();
-    const history = new DeletedWrites(accessOf(this.backup), accessOf(this.#store));
+    const history = new DeletedWrites(accessOf(this.backup), accessOf(this.#store), marksCopies === true);
     const copy = new KeyCopy(this.#store, {
       ...options,
       history,
@@ -70,7 +71,7 @@ export class Undelete {
       const documents = this.#documents;
       if (documents !== undefined) await inParallel(keys, async (key) => documents.load(key));
       for (const key of keys) {
-        await turn.run(this.#write(copy, view, key, options.replace === true));
+        await turn.run(this.#write(copy, view, key, options));
         if (turn.isOver) await turn.next();
       }
     } while (keys.length === KEYS_AT_ONCE);
@@ -78,13 +79,12 @@ export class Undelete {
     return copy.summary;
   }
 
-  *#write(copy: KeyCopy, view: SnapshotView, key: string, replaces: boolean): Steps<void> {
+  *#write(copy: KeyCopy, view: SnapshotView, key: string, { add, replace }: CopyOptions): Steps<void> {
     const [store, type] = [this.#store, this.backup.type(key)];
     if (type === undefined || dataTypeOf(type).share !== undefined) return;
-    const exists = store.type(key) !== undefined;
-    // An application's own type may have no format for exports.
-    if (type !== 'bounded' && dataTypeOf(type).format?.write === undefined)
-      return exists ? undefined : copy.refuse(key, 'UNKNOWN_TYPE');
+    const [exists, replaces] = [store.type(key) !== undefined, replace === true];
+    if (!canBeCopied({ type }))
+      return exists && !replaces && add !== true ? undefined : copy.refuse(key, 'UNKNOWN_TYPE');
     try {
       if (replaces && exists && (yield* digestOfKey(store, key)) === (yield* digestOfKey(this.backup, key))) return;
       for (const parts of view.listInSteps(key, readExportedKey)) {

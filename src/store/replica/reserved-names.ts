@@ -50,6 +50,7 @@ export const RESERVED = {
   deletedCounter: { prefix: 'deleted counter/', split: 'partitions', backup: 'merged', export: 'omitted' },
   addedFromOthers: { prefix: 'added from/', split: 'partitions', backup: 'merged', export: 'omitted' },
   deletedPrefix: { prefix: 'deleted prefix/', split: 'all', backup: 'merged', export: 'omitted' },
+  unmarkedCopy: { prefix: 'unmarked copy', split: 'partitions', backup: 'merged', export: 'omitted' },
   compaction: { prefix: 'compaction/', split: 'all', backup: 'merged', export: 'omitted' },
 
   // Collections and caches.

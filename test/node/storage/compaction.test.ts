@@ -1,6 +1,7 @@
-import { cp } from 'node:fs/promises';
+import { cp, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { finish } from '../../../src/base/steps.js';
 import { SpilledBytes } from '../../../src/crdt/memory/spilled-bytes.js';
 import { startForTest } from '../../../src/node/create-node.js';
@@ -59,6 +60,67 @@ it('says what waits for a member that is down, which compacts when it returns', 
   expect([code, out]).toEqual([1, expect.stringMatching(/us-1: 1 traces .* wait for eu-1\n {2}eu-1: it has not/)]);
   await startEu();
   await expect.poll(() => filesWith([folders[1]], ...TEXTS)).toEqual([]);
+});
+
+it('a backup in an outage lacks what all members have deleted, and says for whom the rest waits', async () => {
+  const { us, eu, db } = await twoRegions();
+  await db.set('t/acme/users').add(ADDRESS, { id: 'a' });
+  await db.register('t/later/mail').set('bob', { durable: 1 });
+  await db.delete('t/acme/users', { durable: 1 });
+  await Promise.all([us.settled(), eu.settled()]);
+  await eu.close();
+  await expect.poll(() => us.parts.engine.replica.cluster.absent()).toEqual(['eu-1']);
+  await db.delete('t/later/mail');
+  const file = join(await aFolder(), 'backup');
+  const { code, err } = await run(['backup', file, '--at', urlOf(us)]);
+  expect([code, err]).toEqual([0, expect.stringContaining('deleted keys, which wait for eu-1')]);
+  expect(await filesWith([join(file, '..')], ...TEXTS)).toEqual([]);
+});
+
+it('erases the expiry of a taken counter and the replies to HTTP requests, which still count once', async () => {
+  const { folders, us, eu, db } = await twoRegions();
+  const request = async (node: MerganserNode, path: string, body?: string) => {
+    const headers = { 'idempotency-key': path, 'content-type': 'application/json' };
+    const answer = await fetch(`${urlOf(node)}/v1/collections/${path}`, { method: 'POST', headers, body });
+    return answer.status === 204 ? undefined : answer.json();
+  };
+  const [erased, other] = ['t%2Facme%2Fjobs', 't%2Fother%2Fjobs'];
+  const job = JSON.stringify({ to: ADDRESS, text: 'long'.repeat(200_000) });
+  await db.counter('t/acme/calls').increment(1, { ttl: '1d' });
+  await db.counter('t/acme/calls').take();
+  await request(us, erased, job);
+  await request(us, other, '{"to":"bob"}');
+  const [, kept] = [await request(us, `${erased}?take`), await request(us, `${other}?take`)];
+  await db.deletePrefix('t/acme/');
+  expect(placesOf(await backupOf(us), ADDRESS, 'acme')).toEqual([]);
+  expect(await compact(us)).toEqual({ waiting: [] });
+  expect(await filesWith(folders, ADDRESS, 'acme')).toEqual([]);
+  await db.collection('t/acme/jobs').set('new', { to: 'cy' });
+  expect(await request(eu, `${erased}?take`)).toBeUndefined();
+  for (const node of [us, eu]) {
+    await request(node, `${erased}?take`);
+    expect(await request(node, erased, job)).toMatchObject({ code: 'ID_REUSED' });
+    expect(await request(node, `${other}?take`)).toEqual(kept);
+  }
+  expect(await db.keys()).toEqual(['t/acme/jobs:new']);
+  await post(us, 'admin/compact', '{}');
+  expect(await filesWith(folders, ADDRESS)).toEqual([]);
+});
+
+it('names the files that are set aside, but does not compact again for them', async () => {
+  const data = await aFolder();
+  const timing = { clock: SYSTEM_CLOCK, downAfterMs: 60_000, compaction: { firstMs: 0, everyMs: 0, staggerMs: 0 } };
+  const node = await startForTest({ data, listen: '127.0.0.1:0' }, timing);
+  atTheEnd(() => node.close());
+  await writeFile(join(data, '000001.journal.1700000000000.reset'), '');
+  node.bootstrap();
+  expect(await compact(node)).toEqual({ waiting: [expect.stringContaining('.reset in')] });
+  const rewrite = vi.spyOn(node.parts.dataFolder, 'rewrite');
+  node.store.increment('calls');
+  await vi.waitFor(() => expect(rewrite).toHaveBeenCalled());
+  const steps = vi.spyOn(node.parts.compaction, 'step');
+  await vi.waitFor(() => expect(steps.mock.calls.length).toBeGreaterThan(30));
+  expect(rewrite.mock.calls.length).toBeLessThan(3);
 });
 
 it('says that a subscription holds the name of a deleted key', async () => {

@@ -211,3 +211,40 @@ it.each(['replace&prefix=t/a', 'add&prefix=t/a', 'prefix=t/a/&to=t/a/eu/'])('ref
   const node = await aNode();
   expect(await post(node, `backup?${query}`, await backupOf(node))).toMatchObject({ code: 'BAD_ARGUMENT' });
 });
+
+it.each(['import?bounded', 'import?bounded&replace'])('does not add what %s has brought back', async (path) => {
+  const { node, db, backup } = await aTenant();
+  const lines = await exportOf(node, 't/a/');
+  await Promise.all((await db.keys()).map((key) => db.delete(key)));
+  await post(node, path, lines);
+  await record(db, 't/a/', 1, 'new');
+  expect((await post(node, 'backup?add&bounded', backup)).differingKeys).toContain('t/a/counter');
+  expect(await countsOf(db, 't/a/')).toEqual(countsAfter(6));
+});
+
+it('adds to a key that was deleted singly, if the backup is younger than the last import', async () => {
+  const node = await aNode();
+  await post(node, 'import', '{"key":"calls","type":"counter","value":782}');
+  const backup = await backupOf(node);
+  node.store.delete('calls');
+  node.store.increment('calls');
+  await post(node, 'backup?add', backup);
+  expect(node.store.counter('calls').value()).toBe(783);
+});
+
+it('skips what release 0.9 may have undeleted, unless its prefix was deleted after the upgrade', async () => {
+  const [data, keys] = [await aFolder(), ['t/single/calls', 't/before/calls', 't/after/calls']];
+  const old = await aNode({ data, node: 'us-1', compatibleWith: '0.9' });
+  for (const key of keys) old.store.increment(key, 782);
+  const backup = await backupOf(old);
+  old.store.delete(keys[0]);
+  await fetch(`${urlOf(old)}/v1/keys?prefix=t/before/`, { method: 'DELETE' });
+  // Its undelete makes ordinary writes.
+  for (const key of keys.slice(0, 2)) old.store.increment(key, 782);
+  await old.close();
+  const node = await aNode({ data, node: 'us-1' });
+  await (await aClient(urlOf(node))).deletePrefix('t/after/');
+  for (const key of keys) node.store.increment(key);
+  expect(await post(node, 'backup?add', backup)).toMatchObject({ differing: 2 });
+  expect(keys.map((key) => node.store.counter(key).value())).toEqual([783, 783, 783]);
+});

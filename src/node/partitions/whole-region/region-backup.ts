@@ -16,6 +16,7 @@ import {
   type BackupHeader,
   type BackupSummary,
   joinDocumentReports,
+  waitingFor,
 } from '../../storage/backup-summary.js';
 import { joinCopyReports } from '../../storage/copy-report.js';
 import { exportKeys } from '../../storage/export.js';
@@ -47,7 +48,11 @@ export async function* writeRegionBackup({ host, count }: Partitions, parts: Par
       await file.close();
     }
   }
-  yield output.json({ ...ends[0], keys: ends.reduce((sum, { keys }) => sum + keys, 0) });
+  yield output.json({
+    ...ends[0],
+    keys: ends.reduce((sum, { keys }) => sum + keys, 0),
+    ...waitingFor(ends.flatMap((end) => end.deletionsWaitFor ?? [])),
+  });
 }
 
 /** Errors: BAD_BACKUP, PARTITION_UNAVAILABLE, and those of the restore at a copy. */
@@ -63,9 +68,9 @@ export async function restoreRegionBackup(
   const released = new AbortController();
   const file = new StreamedFile(backup, released.signal);
   const input = new BackupDecoder(file, unsigned ? undefined : secret);
-  async function* nextPart({ cluster, node, protocol }: BackupHeader): Download {
+  async function* nextPart({ cluster, node, protocol, marksCopies }: BackupHeader): Download {
     const output = new BackupEncoder(secret);
-    yield output.json({ merganserBackup: FORMAT, cluster, node, protocol });
+    yield output.json({ merganserBackup: FORMAT, cluster, node, protocol, marksCopies });
     yield output.json(yield* copyMessages(input, output));
   }
   const restore = async (): Promise<BackupSummary> => {

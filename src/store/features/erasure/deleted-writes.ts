@@ -20,6 +20,7 @@ import { sumsName } from '../../replica/indexes/session-entries.js';
 import type { Access } from '../../writes/access.js';
 import { actorNamed, nameOfActor } from '../ids/repairs/executions.js';
 import { wasDeletedWithPrefix } from './deleted-prefixes.js';
+import { mayHaveUnmarkedCopy } from './unmarked-copies.js';
 
 /** `unknown` also stands for a part of each. */
 export type Fate = 'kept' | 'deleted' | 'unknown';
@@ -32,10 +33,18 @@ const NO_ACTOR = -1;
 export class DeletedWrites {
   readonly #backup: Access;
   readonly #store: Access;
+  readonly #marksCopies: boolean;
 
-  constructor(backup: Access, store: Access) {
+  /** @param marksCopies from the header of the backup */
+  constructor(backup: Access, store: Access, marksCopies: boolean) {
     this.#backup = backup;
     this.#store = store;
+    this.#marksCopies = marksCopies;
+  }
+
+  /** Whether the key may have got its deleted amounts back as new writes, and no mark would tell. */
+  mayHaveUnmarkedCopy(key: string): boolean {
+    return mayHaveUnmarkedCopy(this.#backup, this.#marksCopies, this.#store, key);
   }
 
   /** For a key that both have with this type. Undefined if it has no amounts, or has them in its elements. */

@@ -14,7 +14,6 @@ import { RESERVED, RESERVED_NAMES, reservedKey, rowOfReserved } from '../../repl
 import type { Access } from '../../writes/access.js';
 import type { WriteIds } from '../ids/write-ids.js';
 import { addedMarksOf } from './added-marks.js';
-import { testOfDeletedPrefixes } from './deleted-prefixes.js';
 
 const PARTS_OF_KEYS = RESERVED_NAMES.filter(({ split }) => split === 'key');
 const CELLS_PER_STEP = 500;
@@ -62,9 +61,9 @@ export class Traces {
       if (cell >= cells.end || !cells.exists(cell)) continue;
       if (isThorough || !scansAll || cells.hasFlag(cell, GHOST) || rights.deleted.isTombstone(cell)) this.#note(cell);
     }
-    // A late write may have created an erased key again, while records still name its former elements.
-    const isErased = yield* testOfDeletedPrefixes(this.#access);
-    this.#records = yield* this.#ids.endRecordsNaming((key) => !hasLiveKey(replica, key) || isErased(key));
+    const { ending, keptKeys } = yield* this.#ids.endRecordsOfDeleted();
+    this.#records = ending;
+    this.held += keptKeys.size;
     yield* this.update();
   }
 

@@ -1,6 +1,7 @@
 /**
- * Extends FLUSHDB and FLUSHALL to the values that their node has evicted (caches.ts). That node no longer knows the
- * keys, so it stores its version vector instead, and each replica deletes the cached values that the vector covers.
+ * Extends FLUSHDB, FLUSHALL and the deletion of a prefix to the values that their node has evicted (caches.ts). That node
+ * no longer knows the keys, so it stores its version vector instead, and each replica deletes the cached values that the
+ * vector covers.
  *
  * Cost: each replica visits its keys once per flush, and once per start if there has ever been a flush.
  */
@@ -14,6 +15,7 @@ import { KeyCursor } from '../../replica/cells/key-cursor.js';
 import { RESERVED, reservedKey } from '../../replica/reserved-names.js';
 import { vectorOf, writeToken } from '../../replica/tokens/session-token.js';
 import { utf8 } from '../../../base/text.js';
+import { hashesOfPrefixes, seenByDeletions } from '../erasure/deleted-prefixes.js';
 import { mayWriteInBackground } from '../../writes/background-writes.js';
 
 /** The reserved register of each database has this name, and then its number. */
@@ -23,13 +25,17 @@ const KEYS_PER_STEP = 2000;
 export class CacheFlushes {
   readonly #access: Access;
   #hasChanged = false;
+  #hasDeletedPrefix = false;
   #scan: { readonly cursor: KeyCursor; readonly flushed: readonly VersionVector[][] } | undefined;
 
   constructor(access: Access) {
     this.#access = access;
     const { cells, onReservedChange } = access.replica;
-    const prefix = utf8(FLUSHED);
-    onReservedChange.add((cell) => (this.#hasChanged ||= cells.keyStartsWith(cell, prefix)));
+    const [flushed, deletedPrefix] = [utf8(FLUSHED), utf8(reservedKey(RESERVED.deletedPrefix))];
+    onReservedChange.add((cell) => {
+      if (cells.keyStartsWith(cell, deletedPrefix)) this.#hasDeletedPrefix = this.#hasChanged = true;
+      else this.#hasChanged ||= cells.keyStartsWith(cell, flushed);
+    });
   }
 
   /** Deletes, at every replica, the values of a database that were evicted here. */
@@ -47,7 +53,8 @@ export class CacheFlushes {
     if (!mayWriteInBackground(replica, this.#access, 'serving')) return;
     if (this.#hasChanged) {
       const flushed = Array.from({ length: DATABASES }, (_, database) => this.#vectorsOf(database));
-      this.#scan = flushed.flat().length > 0 ? { cursor: new KeyCursor(cells), flushed } : undefined;
+      this.#scan =
+        this.#hasDeletedPrefix || flushed.flat().length > 0 ? { cursor: new KeyCursor(cells), flushed } : undefined;
       this.#hasChanged = false;
     }
     if (this.#scan === undefined) return;
@@ -55,12 +62,22 @@ export class CacheFlushes {
     for (const cell of cursor.next(KEYS_PER_STEP)) {
       if (cells.tag(cell) !== register.tag) continue;
       const head = cells.head(cell);
-      const isCovered = flushed[databaseOfWord(cells.keyWord(cell, 0))]?.some((vv) => !hasDotsBeyond(slots, head, vv));
-      if (isCovered === true && register.cache?.isEvictable(slots, head) === true)
+      if (register.cache?.isEvictable(slots, head) !== true) continue;
+      const vectors = flushed[databaseOfWord(cells.keyWord(cell, 0))] ?? [];
+      if (this.#isCovered(cell, vectors) || (this.#hasDeletedPrefix && this.#isCovered(cell, this.#deletionsOf(cell))))
         new Register(this.#access, cells.name(cell)).delete();
     }
     if (cursor.isDone) this.#scan = undefined;
     else replica.changes.requestStep();
+  }
+
+  #isCovered(cell: number, vectors: readonly VersionVector[]): boolean {
+    const { cells, slots } = this.#access.replica;
+    return vectors.some((vv) => !hasDotsBeyond(slots, cells.head(cell), vv));
+  }
+
+  #deletionsOf(cell: number): VersionVector[] {
+    return seenByDeletions(this.#access, hashesOfPrefixes(this.#access.replica.cells.name(cell)));
   }
 
   /** One vector for each of the concurrent flushes. */

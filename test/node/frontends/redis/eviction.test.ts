@@ -129,3 +129,15 @@ it('another region keeps its settings and its cached strings, until a flush', as
   await vi.waitFor(async () => expect(await atEu('KEYS *')).toEqual(['concurrent', 'later']));
   expect(await atEu('SELECT 1; GET other')).toBe('1');
 });
+
+it('the deletion of a prefix reaches the cached strings that only another region still has', async () => {
+  const { us, eu, synchronised } = await twoRegions();
+  const [atUs, atEu] = [await open(us), await open(eu)];
+  await atUs('CONFIG SET maxmemory-policy allkeys-lru; SET t/acme/page 1; SET t/acme2/page 1; WAIT 1 0');
+  await atUs('CONFIG SET maxmemory 1; CONFIG SET maxmemory 0');
+  await synchronised();
+  expect([await atUs('DBSIZE'), await atEu('DBSIZE')]).toEqual([0, 2]);
+  await fetch(`${urlOf(us)}/v1/keys?prefix=t/acme/`, { method: 'DELETE' });
+  await atUs('SET t/acme/later 1');
+  await vi.waitFor(async () => expect(await atEu('KEYS *')).toEqual(['t/acme/later', 't/acme2/page']));
+});

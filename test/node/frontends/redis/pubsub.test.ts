@@ -336,6 +336,26 @@ async function aStalledOutbox(): Promise<{ logs: MessageLogs; send: (count: numb
   return { logs, send };
 }
 
+it('a log that stays in use drops a message after two checks, unless a node is cut off', async () => {
+  const checks: (() => void)[] = [];
+  const timers = { ...realTimers, after: (_: number, check: () => void) => (checks.push(check), () => undefined) };
+  let now = Date.now();
+  const logs = new MessageLogs(new Engine({ node: 'us', incarnation: 1, clock: () => now }), timers);
+  const outbox = new MessageOutbox(logs);
+  logs.subscribers.join('eu');
+  const sizeAfterMinute = (): number => {
+    outbox.send(['channel', 'news', 'text']);
+    now += 60_000;
+    checks.shift()?.();
+    return logs.logOf('us').size();
+  };
+  expect([1, 2, 3].map(sizeAfterMinute)).toEqual([1, 1, 1]);
+  const cutOff = vi.spyOn(logs, 'cutOff').mockReturnValue([{ node: 'eu', incarnation: 1 }]);
+  expect([1, 2].map(sizeAfterMinute)).toEqual([2, 3]);
+  cutOff.mockRestore();
+  expect([1, 2].map(sizeAfterMinute)).toEqual([4, 1]);
+});
+
 it('publishers wait for a stalled node again after the log was cleared', async () => {
   const { logs, send } = await aStalledOutbox();
   logs.logOf(logs.store.replica.node).clear();

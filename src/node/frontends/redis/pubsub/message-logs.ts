@@ -42,6 +42,8 @@ export type Message = readonly [kind: 'channel' | 'shard', channel: string, cont
 export class MessageLogs {
   readonly store: Engine;
   readonly subscribers: Presence;
+  /** Called at each check that finds this node's own log in use, with whether a node is cut off. */
+  onOwnCheck: (isAwaited: boolean) => void = () => undefined;
   readonly #timers: Timers;
   /** The nodes for whose logs `clearWhenIdle` has started a timer. */
   readonly #scheduled = new Set<string>();
@@ -130,6 +132,7 @@ export class MessageLogs {
       const isAwaited = this.cutOff().length > 0;
       const isActive = newest !== undefined && (isAwaited || newest.at !== previousAt);
       previousAt = isAwaited ? undefined : newest?.at;
+      if (isActive && node === this.store.commands.node) this.onOwnCheck(isAwaited);
       if (isActive) return void this.#timers.after(IDLE_MS, check);
       this.#scheduled.delete(node);
       if (newest !== undefined) this.clear(node);

@@ -9,7 +9,8 @@
  * key, the oldest messages are lost.
  *
  * A receiver that keeps the outbox full is *stalled*. After `MAX_STALL_MS` it is ignored, until it sends a new receipt
- * or the log is cleared. Any node may clear the log after a minute without a new message.
+ * or the log is cleared. Any node may clear the log after a minute without a new message. A log that stays
+ * in use drops its messages after one or two minutes, because they may name keys that were erased since.
  *
  * For a node that is cut off, the log keeps as much as makes no publisher wait. A node that loses a message in any of
  * these ways is told of that gap.
@@ -40,6 +41,8 @@ interface Batch {
   bytes: number;
   /** The position of its last entry; infinite while the batch is open. */
   endsAt: number;
+  /** Whether it was closed at the last check, and no node was cut off. */
+  isOld?: boolean;
 }
 
 export class MessageOutbox {
@@ -62,6 +65,7 @@ export class MessageOutbox {
     this.#logs = logs;
     this.#node = logs.store.commands.node;
     this.#log = logs.logOf(this.#node);
+    logs.onOwnCheck = (isAwaited) => this.#dropOld(isAwaited);
   }
 
   /** Whether publishers must wait (backpressure). First tries to make room by trimming acknowledged batches. */
@@ -125,11 +129,23 @@ export class MessageOutbox {
     const { maxCellBytes } = this.#logs.store.commands;
     const keptBytes =
       this.#logs.cutOff().length > 0 ? Math.min(WINDOW_BYTES, Math.max(KEPT_BYTES, maxCellBytes)) : KEPT_BYTES;
+    this.#removeWhile(
+      ({ endsAt }) => this.#bytes > keptBytes && (endsAt <= deliveredUpTo || this.#bytes > maxCellBytes),
+    );
+  }
+
+  #dropOld(isAwaited: boolean): void {
+    if (!isAwaited) this.#logs.store.withoutMemoryCheck(() => this.#removeWhile(({ isOld }) => isOld === true));
+    for (const batch of this.#batches) {
+      if (batch.endsAt === Number.POSITIVE_INFINITY) batch.endsAt = this.#log.lastPosition();
+      batch.isOld = !isAwaited;
+    }
+  }
+
+  /** Removes the oldest batches. */
+  #removeWhile(isDue: (oldest: Batch) => boolean): void {
     let trimmedUpTo: number | undefined;
-    for (let oldest = this.#batches[0]; oldest !== undefined && this.#bytes > keptBytes; oldest = this.#batches[0]) {
-      const isUnacknowledged = oldest.endsAt > deliveredUpTo;
-      const fitsInKey = this.#bytes <= maxCellBytes;
-      if (isUnacknowledged && fitsInKey) break;
+    for (let oldest = this.#batches[0]; oldest !== undefined && isDue(oldest); oldest = this.#batches[0]) {
       this.#bytes -= oldest.bytes;
       trimmedUpTo = oldest.endsAt;
       this.#batches.shift();

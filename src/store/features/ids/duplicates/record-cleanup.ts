@@ -55,7 +55,7 @@ export class RecordCleanup {
   shortened: { readonly at: number; readonly ageMs: number } | undefined;
   /** The ids that this process has removed before the end of the retention. */
   forgottenEarly = 0;
-  /** The records that name a deleted key. They wait only until they have served, and not for their time. */
+  /** The records that name a deleted key, or have an erased reply. They wait only until they have served, and not for their time. */
   readonly unwanted: Set<IdRecord> = new Set();
   readonly #replica: Replica;
   readonly #records: Records;
@@ -127,7 +127,7 @@ export class RecordCleanup {
       if (weight >= MAX_BATCHES * BATCH) break;
       const { queue, subject, actor, dot } = record;
       const { end } = KINDS[queue.kind];
-      if (records.named(record.name) !== record || (end !== 'shrunk' && end !== 'retained'))
+      if (records.named(record.name) !== record || (end !== 'shrunk' && end !== 'retained' && end !== 'met'))
         this.unwanted.delete(record);
       else if (stable.get(actor) >= dot && !this.#duplicates.isNeeded(record) && answersFor(this.#replica, queue)) {
         this.unwanted.delete(record);
@@ -137,6 +137,7 @@ export class RecordCleanup {
           const content = records.contentOf(record);
           records.delete(record);
           if (queue.kind === 'repetition') records.write('repetition', subject, [], ...content.slice(1));
+          if (queue.kind === 'page') records.write('page', subject, content[0], null);
         }
       }
     }

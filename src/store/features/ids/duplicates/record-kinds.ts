@@ -32,7 +32,7 @@ export const KINDS: Readonly<Record<RecordKind, Declaration>> = {
   debt: { code: 2, isIndexed: false, reader: 'duplicates', keys: 'effects', end: 'paid' },
   /**
    * The hashes of shrunk receipts, their number, and whether they have shrunk before all servers had them. By a hash:
-   * those of one HTTP request, and its reply.
+   * those of one HTTP request, its reply, and the hashes of its keys' prefixes.
    */
   page: { code: 3, isIndexed: true, reader: 'duplicates', keys: 'none', end: 'met' },
   /** By session: the writes that a node has executed at their first sending (originals.ts). */
