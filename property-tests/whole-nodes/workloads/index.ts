@@ -7,6 +7,7 @@ import { credit } from './credit.js';
 import { admissions } from './debits.js';
 import { deletions } from './deletions.js';
 import { embedded } from './embedded.js';
+import { erasures } from './erasures.js';
 import { everyType } from './every-type.js';
 import { filler } from './filler.js';
 import { deadAgents, gauges, visitors } from './gauges.js';
@@ -42,7 +43,15 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
 };
 
 /** These run only if a plan names them, because they need its regions and faults. */
-const AIMED: Readonly<Record<string, Workload>> = { credit, deadAgents, deletions, invoices, freshInvoices, winners };
+const AIMED: Readonly<Record<string, Workload>> = {
+  credit,
+  deadAgents,
+  deletions,
+  erasures,
+  invoices,
+  freshInvoices,
+  winners,
+};
 
 /** Each seed omits some, which makes it cheaper and leaves nodes idle at other moments. */
 export function chooseWorkloads(world: World): Workload[] {
