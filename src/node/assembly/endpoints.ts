@@ -130,6 +130,11 @@ export class Endpoints implements Transport {
     return this.#peerTransport?.dialler.seeds() ?? [];
   }
 
+  /** The URLs of the seeds that this process has never reached. */
+  unmetSeeds(): string[] {
+    return this.#peerTransport?.dialler.unmetSeeds() ?? [];
+  }
+
   /** Why this node cannot connect to a peer with these addresses; undefined if no attempt has failed. */
   dialFailure(addresses: readonly string[]): DialFailure | undefined {
     return this.#peerTransport?.dialler.failureAt(addresses);

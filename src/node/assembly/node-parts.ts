@@ -70,7 +70,6 @@ import type { Folder } from '../storage/disk.js';
 import { StoredData } from '../storage/stored-data.js';
 import { realTimers } from '../runtime/timers.js';
 import { describeTransfer } from '../cluster/transfer-progress.js';
-import { isRedundant } from '../cluster/status.js';
 import { Waits } from '../cluster/waits.js';
 import { Primaries } from '../primary/primaries.js';
 import { Decisions } from '../decisions/decisions.js';
@@ -215,9 +214,7 @@ export class NodeParts {
     // The parts behind the methods of the node, and behind its start and stop.
     const { driver, replicator, isSibling } = this;
     this.waits = new Waits(engine, driver, () =>
-      engine.replica.cluster.knowsAllNodes()
-        ? []
-        : this.endpoints.seeds().flatMap((seed) => (seed.synced || isRedundant(seed) ? [] : [seed.url])),
+      engine.replica.cluster.knowsAllNodes() ? [] : this.endpoints.unmetSeeds(),
     );
     this.decisions = new Decisions(this, redoerOf(engine), log);
     this.primaries = new Primaries(this, options, listening?.port);

@@ -16,7 +16,6 @@ import { makeSharedParts, type SharedParts } from './shared-parts.js';
 import { thisThread } from '../runtime/this-thread.js';
 import { realTimers } from '../runtime/timers.js';
 import { ClusterFounding } from '../cluster/cluster-founding.js';
-import { isRedundant } from '../cluster/status.js';
 import { WayBackLog } from '../cluster/way-back.js';
 
 /** The options for the replicator of a cluster store. */
@@ -43,7 +42,7 @@ export class NodeRole implements Role {
       isBootstrapped: () => parts.isBootstrapped,
       hasKeys: () =>
         (parts.partitions?.admin.stores() ?? [parts.engine]).some(({ replica }) => replica.keyCounts.total > 0),
-      hasReachedSeeds: () => parts.endpoints.seeds().every((seed) => seed.synced || isRedundant(seed)),
+      hasReachedSeeds: () => parts.endpoints.unmetSeeds().length === 0,
     });
     const peers = () => parts.partitions?.admin.peers(parts.peers()) ?? parts.peers();
     this.shared = makeSharedParts({ engine: parts.engine, memory: parts.memory, credentials, peers }, options);

@@ -1,5 +1,5 @@
 /** An address that this node dials, with the result of the last attempt. `Dialler` and `DialAttempt` update it. */
-import type { SeedStatus } from '../status.js';
+import { isRedundant, type SeedStatus } from '../status.js';
 import { OwnAddresses } from './own-addresses.js';
 
 /**
@@ -43,6 +43,8 @@ export class DialTarget implements SeedStatus {
 
   /** Counts down from GRACE_ATTEMPTS after each NOT_READY. */
   #graceAttemptsLeft = 0;
+  /** Whether the other node has had another link to this one. Later failures, as after its departure, do not undo that. */
+  #wasLinked = false;
 
   constructor(url: string) {
     this.url = url;
@@ -51,6 +53,11 @@ export class DialTarget implements SeedStatus {
   /** The URL to which connections are opened. */
   get actualUrl(): string {
     return this.isEncrypted ? this.url.replace(/^ws:/, 'wss:') : this.url;
+  }
+
+  /** Whether this node has met the other one, or is that node itself. */
+  get isMet(): boolean {
+    return this.synced || this.#wasLinked || isRedundant(this);
   }
 
   get status(): SeedStatus {
@@ -94,6 +101,7 @@ export class DialTarget implements SeedStatus {
     if (this.code !== undefined && code === 'PEER_LEFT') return;
     this.code = code;
     this.trouble = `${code}: ${message}`;
+    this.#wasLinked ||= code === 'DUPLICATE_LINK';
     // SELF_LINK: the host name has led this node to itself. Avoid that IP address in later attempts.
     if (code === 'SELF_LINK' && this.ipAddress !== undefined) this.ownAddresses.add(this.ipAddress);
   }

@@ -78,6 +78,10 @@ export class Dialler {
     return Array.from(this.#seeds.values(), ({ status }) => status);
   }
 
+  unmetSeeds(): string[] {
+    return [...this.#seeds.values()].flatMap(({ isMet, url }) => (isMet ? [] : url));
+  }
+
   /** Why the node cannot connect to a peer with these addresses; undefined if no attempt has failed. */
   failureAt(addresses: readonly string[]): DialFailure | undefined {
     for (const url of addresses) {
