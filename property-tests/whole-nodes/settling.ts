@@ -59,7 +59,7 @@ export function converge(world: World): Promise<void> {
 function findUnevicted({ faults, loop, plan, processes, running }: World): string | undefined {
   if (plan.isUnattended === true || !faults.includes('destroy')) return undefined;
   const members = running.flatMap((one) => loop.inspect(one, () => one.node?.members() ?? []));
-  const gone = members.find(({ node, state }) => !processes.has(node) && !['evicted', 'left'].includes(state));
+  const gone = members.find(({ node, state }) => !processes.has(node) && !['evicted', 'closed'].includes(state));
   return gone && `${gone.node} is gone, but ${gone.state}`;
 }
 

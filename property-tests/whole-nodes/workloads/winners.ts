@@ -13,6 +13,7 @@ import { findOutside, readEverywhere, type Workload } from './workload.js';
 const [CHAIN, LENGTH, LOCK, DUE, BOOKED] = ['{a}chain', '{a}length', '{b}lock', '{c}due', '{c}booked'];
 const USERS = '{d}users';
 const TIMEOUT_MS = 25_000;
+const SYNC_MS = 1500;
 
 interface Attempt {
   readonly id: string;
@@ -54,6 +55,8 @@ class Contest {
       const policies = readEverywhere(world, USERS, (store) => store.collection(USERS).policy());
       return policies.every(({ value }) => value.unique !== undefined) ? undefined : 'the policy has not arrived';
     });
+    // A node that loses the policy with its power enforces no index until it gets it again.
+    if (world.plan.hasDisks) await world.loop.pass(SYNC_MS);
     // Some worlds meet their first fault before their first decision.
     const isLate = world.random.chance(30);
     const steps = [this.#advance, this.#advance, this.#lock, this.#register, this.#collect];
