@@ -10,6 +10,7 @@ import { accessOf } from '../../store/api/store.js';
 import type { Engine } from '../../store/engine.js';
 import { hashesOfPrefixes, seenByDeletions } from '../../store/features/erasure/deleted-prefixes.js';
 import { hashOfReply } from '../../store/features/ids/duplicates/once.js';
+import { isErasedReply } from '../../store/features/ids/duplicates/record-kinds.js';
 import { keyOfSession, SESSION_PREFIX } from '../../store/features/ids/sessions/stored-session.js';
 
 const PAGE_NAMES = 1000;
@@ -32,7 +33,7 @@ function eraseReply(store: Engine, session: string): void {
   const { cells, slots } = store.replica;
   const isErased = (prefix: string | undefined): boolean =>
     prefix === undefined
-      ? store.ids.once.resultOf(hashOfReply(session)) === null
+      ? isErasedReply(store.ids.once.resultOf(hashOfReply(session)))
       : seenByDeletions(accessOf(store), hashesOfPrefixes(prefix)).some(
           (seen) => !hasDotsBeyond(slots, cells.head(cells.findKey(register.tag, keyOfSession(session))), seen),
         );

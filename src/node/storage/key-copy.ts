@@ -194,9 +194,9 @@ export class KeyCopy {
     const fateOf = (element?: string): Fate => {
       if (source !== key) return 'deleted';
       const found = (element === undefined ? fate : history?.ofElement(type, key, element)) ?? 'unknown';
-      return found === 'deleted' && mark === undefined && history?.mayHaveUnmarkedCopy(key) === true
-        ? 'unknown'
-        : found;
+      // A mark speaks for the key, but not for the elements of the lines that are still to come.
+      const isMarked = mark !== undefined && element === undefined;
+      return found === 'deleted' && !isMarked && history?.mayHaveUnmarkedCopy(key) === true ? 'unknown' : found;
     };
     let way: Current['way'] = 'compare';
     if (isShare || replace === true || (isNew && (!needsMark || (present !== undefined && add !== true))))

@@ -53,6 +53,14 @@ export class CommandApi {
     return this.#replica.cluster.absent().length > 0;
   }
 
+  /** Returns a test whether the connected members have all that this node has written so far. */
+  testOfArrival(): () => boolean {
+    const replica = this.#replica;
+    const { self, vv } = replica;
+    const dot = vv.get(self);
+    return () => replica.cluster.acknowledged(vv).get(self) >= dot;
+  }
+
   get incarnation(): number {
     return this.#replica.incarnation;
   }

@@ -222,6 +222,19 @@ it.each(['import?bounded', 'import?bounded&replace'])('does not add what %s has 
   expect(await countsOf(db, 't/a/')).toEqual(countsAfter(6));
 });
 
+it('a repeated restore does not add the further lines of a map that an import has brought back', async () => {
+  const node = await aNode();
+  const map = node.store.map('t/a/counts');
+  const fields = Array.from({ length: 2000 }, (_, i) => `f${10_000 + i}`);
+  for (const field of fields) map.increment(field, 5);
+  const [backup, lines] = [await backupOf(node), await exportOf(node, 't/a/')];
+  node.store.delete('t/a/counts');
+  await post(node, 'import', lines);
+  for (const field of fields.slice(0, 1000)) map.delete(field);
+  for (let round = 0; round < 2; round++) await post(node, 'backup?add', backup);
+  expect(map.get(fields.at(-1))).toBe(5);
+});
+
 it('adds to a key that was deleted singly, if the backup is younger than the last import', async () => {
   const node = await aNode();
   await post(node, 'import', '{"key":"calls","type":"counter","value":782}');

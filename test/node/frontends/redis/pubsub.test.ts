@@ -5,6 +5,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { EncodedFrame, replicate } from '../../../../property-tests/store/exchange.js';
 import { MerganserError } from '../../../../src/base/error.js';
 import { finish, type Steps } from '../../../../src/base/steps.js';
+import { VersionVector } from '../../../../src/crdt/version-vector.js';
 import { TurnQueue } from '../../../../src/node/runtime/turn-queue.js';
 import { TurnShare } from '../../../../src/node/runtime/turn-share.js';
 import type { MerganserNode } from '../../../../src/node/index.js';
@@ -336,7 +337,7 @@ async function aStalledOutbox(): Promise<{ logs: MessageLogs; send: (count: numb
   return { logs, send };
 }
 
-it('a log that stays in use drops a message after two checks, unless a node is cut off', async () => {
+it('a log that stays in use drops a message after two checks, unless a node is cut off or lags', async () => {
   const checks: (() => void)[] = [];
   const timers = { ...realTimers, after: (_: number, check: () => void) => (checks.push(check), () => undefined) };
   let now = Date.now();
@@ -354,6 +355,10 @@ it('a log that stays in use drops a message after two checks, unless a node is c
   expect([1, 2].map(sizeAfterMinute)).toEqual([2, 3]);
   cutOff.mockRestore();
   expect([1, 2].map(sizeAfterMinute)).toEqual([4, 1]);
+  const lagging = vi.spyOn(logs.store.replica.cluster, 'acknowledged').mockReturnValue(new VersionVector());
+  expect([1, 2].map(sizeAfterMinute)).toEqual([2, 3]);
+  lagging.mockRestore();
+  expect(sizeAfterMinute()).toBe(1);
 });
 
 it('publishers wait for a stalled node again after the log was cleared', async () => {

@@ -10,7 +10,7 @@
  *
  * A receiver that keeps the outbox full is *stalled*. After `MAX_STALL_MS` it is ignored, until it sends a new receipt
  * or the log is cleared. Any node may clear the log after a minute without a new message. A log that stays
- * in use drops its messages after one or two minutes, because they may name keys that were erased since.
+ * in use drops delivered messages after one or two minutes, because they may name keys that were erased since.
  *
  * For a node that is cut off, the log keeps as much as makes no publisher wait. A node that loses a message in any of
  * these ways is told of that gap.
@@ -41,8 +41,8 @@ interface Batch {
   bytes: number;
   /** The position of its last entry; infinite while the batch is open. */
   endsAt: number;
-  /** Whether it was closed at the last check, and no node was cut off. */
-  isOld?: boolean;
+  /** Set if it was closed at an earlier check, since which no node was cut off. */
+  hasArrived?: (() => boolean) | undefined;
 }
 
 export class MessageOutbox {
@@ -135,10 +135,12 @@ export class MessageOutbox {
   }
 
   #dropOld(isAwaited: boolean): void {
-    if (!isAwaited) this.#logs.store.withoutMemoryCheck(() => this.#removeWhile(({ isOld }) => isOld === true));
+    const { store } = this.#logs;
+    if (!isAwaited) store.withoutMemoryCheck(() => this.#removeWhile(({ hasArrived }) => hasArrived?.() === true));
+    const hasArrived = store.commands.testOfArrival();
     for (const batch of this.#batches) {
       if (batch.endsAt === Number.POSITIVE_INFINITY) batch.endsAt = this.#log.lastPosition();
-      batch.isOld = !isAwaited;
+      batch.hasArrived = isAwaited ? undefined : (batch.hasArrived ?? hasArrived);
     }
   }
 

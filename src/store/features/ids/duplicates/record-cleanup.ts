@@ -9,7 +9,7 @@ import type { VersionVector } from '../../../../crdt/version-vector.js';
 import type { Replica } from '../../../replica/replica.js';
 import { answersFor } from '../undoing/corrections.js';
 import type { Duplicates } from './duplicates.js';
-import { KINDS } from './record-kinds.js';
+import { ERASED_REPLY, KINDS } from './record-kinds.js';
 import { type IdRecord, type RecordQueue, type Records, weightOf } from './records.js';
 import { RECENT_IDS_MS } from '../../../../base/limits.js';
 import { assert } from '../../../../base/assert.js';
@@ -137,7 +137,7 @@ export class RecordCleanup {
           const content = records.contentOf(record);
           records.delete(record);
           if (queue.kind === 'repetition') records.write('repetition', subject, [], ...content.slice(1));
-          if (queue.kind === 'page') records.write('page', subject, content[0], null);
+          if (queue.kind === 'page') records.write('page', subject, content[0], ERASED_REPLY);
         }
       }
     }

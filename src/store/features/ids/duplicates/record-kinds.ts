@@ -76,3 +76,10 @@ const BY_CODE = new Map(Object.entries(KINDS).map(([kind, { code }]) => [code, k
 export function kindOf(code: unknown): RecordKind | undefined {
   return code === BLOCK ? 'receipt' : BY_CODE.get(code as number);
 }
+
+/** Replaces a remembered reply that has named erased keys. Nodes of protocol 8 send it as it is. */
+export const ERASED_REPLY = { status: 204, isErased: true } as const;
+
+export function isErasedReply(reply: unknown): boolean {
+  return (reply as Partial<typeof ERASED_REPLY> | undefined)?.isErased === true;
+}
