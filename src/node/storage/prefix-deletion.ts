@@ -99,15 +99,16 @@ class Deletion {
   /** Without a key, a refused debit leaves the bounds of a counter behind, and a `take` the expiry. */
   *deleteRemains(): Steps<void> {
     const [store, access] = [this.#store, accessOf(this.#store)];
-    const { cells, cluster, ghosts } = store.replica;
+    const { cells, cluster } = store.replica;
     const prefix = utf8(this.#request.prefix);
-    const hasBounds = ghosts.hasUnusedCounters && cluster.absent().length === 0;
+    const mayDeleteBounds = cluster.absent().length === 0;
     for (let cell = 1; cell < cells.end; cell++) {
       if (cell % ITEMS_PER_STEP === 0) yield;
       while (store.replica.overlay !== undefined) yield LATER;
       cells.records.packIfDue();
       const tag = cells.exists(cell) && !cells.isChild(cell) ? cells.tag(cell) : undefined;
-      if ((tag !== expiry.tag && !(hasBounds && tag === bounded.tag)) || !cells.keyStartsWith(cell, prefix)) continue;
+      if ((tag !== expiry.tag && !(mayDeleteBounds && tag === bounded.tag)) || !cells.keyStartsWith(cell, prefix))
+        continue;
       const key = cells.name(cell);
       if (hasLiveKey(store.replica, key)) continue;
       if (tag === bounded.tag) store.delete(key);

@@ -77,8 +77,6 @@ export class Ghosts {
   counters: CounterRecords | undefined;
   /** Whether this process has seen the tombstone of a bounded counter that it could not drop. */
   hasDeletedCounters = false;
-  /** Whether it has seen one with bounds but no operations, as a refused debit leaves it. */
-  hasUnusedCounters = false;
   readonly #replica: ReplicaParts;
   /**
    * The ghosts form a FIFO queue: `#front` from the index `#next` on, then `#back`. The oldest are examined first,
@@ -184,10 +182,7 @@ export class Ghosts {
     if (head === NO_SLOT) return containers.size(cell) === 0;
     const type = this.#replica.type(cell);
     if (type.isRebalanced !== true) return type.isGhost(slots, head);
-    if (this.counters?.isTombstone(cell) !== true) {
-      this.hasUnusedCounters = true;
-      return false;
-    }
+    if (this.counters?.isTombstone(cell) !== true) return false;
     const isReplaced = this.counters.isReplaced(cell);
     this.hasDeletedCounters ||= !isReplaced;
     return isReplaced;
