@@ -39,7 +39,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/objects/open-outcomes.test', // minio
     'test/objects/write-order.test', // minio
     'test/package/peers.test', // the registry of npm, Node.js 24
-    'test/tour.test', // redis-cli
+    'test/interfaces.test', // redis-cli
   ],
   /** Campaigns in virtual time. They can run at any speed, and so in the pauses of other suites. */
   sim: [

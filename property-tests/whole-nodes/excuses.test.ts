@@ -4,9 +4,16 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { EXCUSES } from './excuses.js';
 
-const page = readFileSync(join(import.meta.dirname, '../../docs/start/guarantees.md'), 'utf8');
-const exceptions = page
-  .slice(page.indexOf('## Exceptions'))
+function sectionOf(page: string, heading: string): string {
+  const sections = readFileSync(join(import.meta.dirname, '../../docs', page), 'utf8').split(/^## /m);
+  return sections.find((section) => section.startsWith(heading)) ?? '';
+}
+
+const exceptions = [
+  sectionOf('start/guarantees.md', 'Exceptions'),
+  sectionOf('reference/corner-cases.md', 'Known gaps in the guarantees'),
+]
+  .join('')
   .replaceAll(/\[([^\]]*)\]\([^)]*\)/g, '$1')
   .replaceAll('`', '');
 const checks = readdirSync(import.meta.dirname, { recursive: true, encoding: 'utf8' })
@@ -20,9 +27,6 @@ it.each(Object.entries(EXCUSES))('the manual has the exception "%s", and a check
 });
 
 it('each exception of the manual is an excuse of the simulator', () => {
-  const rows = exceptions
-    .split('\n')
-    .filter((line) => line.startsWith('| '))
-    .slice(1);
+  const rows = exceptions.split('\n').filter((line) => line.startsWith('| ') && !line.startsWith('| subject |'));
   expect(rows.filter((row) => !Object.values(EXCUSES).some((sentence) => row.includes(sentence)))).toEqual([]);
 });

@@ -1,6 +1,6 @@
 /**
- * All that the checks tolerate, or that a workload avoids. Each row quotes the sentence of docs/start/guarantees.md that
- * tells users, and excuses.test.ts looks for it there.
+ * All that the checks tolerate, or that a workload avoids. Each row quotes the sentence that tells users, in
+ * docs/start/guarantees.md or among the known gaps of docs/reference/corner-cases.md. excuses.test.ts looks for it there.
  */
 
 export const EXCUSES = {

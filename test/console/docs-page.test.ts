@@ -23,7 +23,7 @@ it('links the pages that a node serves, and drops links to other files of the re
 it('has a sidebar with the parts of the manual, which marks the page and opens its part', () => {
   const page = pageOf('docs/reference/types/set.md', '');
   expect(page.match(/(?<=<summary>)\w+/g)?.join(' ')).toBe(
-    'Guide Types Tools Data Operate Redis Objects Partitions Reference Internals',
+    'Guide Data Types Tools Operate Optional Reference Generated Internals',
   );
   expect(page.match(/(?<= open><summary>)\w+/g)).toEqual(['Types']);
   expect(page).toContain('<a href="set.html" aria-current="page">');

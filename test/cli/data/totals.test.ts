@@ -5,13 +5,13 @@ import { blocksOf, root } from '../../example-code.js';
 import { aFolder, aNode, urlOf } from '../../node/nodes.js';
 import { run } from '../run.js';
 
-it('the tour gets revenue per account in two commands', async () => {
+it('the page on imports gets revenue per account in two commands', async () => {
   const at = ['--at', urlOf(await aNode())];
-  const commands = blocksOf('docs/start/tour.md', 'sh').find((block) => block.includes('merganser totals'));
+  const commands = blocksOf('docs/start/import.md', 'sh').find((block) => block.includes('merganser totals'));
   let last;
   for (const line of commands.replaceAll('node_modules/merganser/', '').trim().split('\n'))
     last = await run([...line.split(' ').slice(2), ...at], {}, root);
-  expect(blocksOf('docs/start/tour.md', 'text')).toContain(last.out);
+  expect(blocksOf('docs/start/import.md', 'text')).toContain(last.out);
 });
 
 it('a report that has grown is found by a column with a space, and exported with its empty column', async () => {

@@ -11,10 +11,10 @@ import { commandOf } from '../../../../scripts/previous.js';
 import { blocksOf, root } from '../../../example-code.js';
 import { aCluster, urlOf } from '../../nodes.js';
 
-it('the tour, the command line and the page on HTTP print what they say, in reading order', async () => {
+it('the first steps, the command line and the page on HTTP print what they say, in reading order', async () => {
   const nodes = await aCluster('us', 'eu', 'ap');
   const urls = nodes.map(urlOf);
-  // The README and the tour have written these.
+  // Other pages write these.
   nodes[0]?.store.counter('calls').increment(4);
   nodes[0]?.store.counter('visits').increment(2);
   const setUp = `npx() { shift; "${process.execPath}" "${commandOf(root)}" "$@" --at ${urls[0]}; }\n`;
@@ -24,7 +24,9 @@ it('the tour, the command line and the page on HTTP print what they say, in read
       .replaceAll('curl ', 'curl --silent --noproxy "*" ');
     return (await promisify(execFile)('sh', ['-c', setUp + here])).stdout;
   }
-  expect(await run(blocksOf('docs/start/tour.md', 'sh').find((code) => code.startsWith('curl')) as string)).toBe('5\n');
+  expect(await run(blocksOf('docs/start/first-steps.md', 'sh').find((code) => code.startsWith('curl')) as string)).toBe(
+    '5\n',
+  );
   for (const page of ['docs/start/command-line.md', 'docs/build/http.md']) {
     const outputs: string[] = [];
     for (const code of blocksOf(page, 'sh')) outputs.push(await run(code));

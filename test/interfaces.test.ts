@@ -7,15 +7,15 @@ import { createNode, type MerganserNode } from '../src/node/index.js';
 import { twoRegions } from './node/frontends/redis/regions.js';
 import { blocksOf, root, run, runInBackground } from './example-code.js';
 
-function block(language: string, containing: string): string {
-  const found = blocksOf('docs/start/tour.md', language).find((code) => code.includes(containing));
-  if (found === undefined) throw new Error(`the tour has no ${language} block with ${containing}`);
+function block(page: string, language: string, containing: string): string {
+  const found = blocksOf(`docs/build/${page}.md`, language).find((code) => code.includes(containing));
+  if (found === undefined) throw new Error(`${page}.md has no ${language} block with ${containing}`);
   return found;
 }
 
-describe('the tour and the table of types', () => {
+describe('the first example of each interface, and the table of types', () => {
   it('shows an embedded pair of regions and its correct output', () => {
-    expect(run(block('js', 'link.cut'))).toBe(block('text', 'healed'));
+    expect(run(block('embedded', 'js', 'link.cut'))).toBe(block('embedded', 'text', 'healed'));
   });
 
   it('shows two regions and a client that work as printed', async () => {
@@ -24,8 +24,10 @@ describe('the tour and the table of types', () => {
     const here = (code: string): string =>
       code.replaceAll('ws://127.0.0.1:7400', urlOf(us)).replaceAll('ws://127.0.0.1:7401', urlOf(eu));
     try {
-      expect(await runInBackground(here(block('js', 'durable: 1')))).toBe(block('text', 'calls: 3'));
-      expect(await runInBackground(here(block('js', 'calls/last')))).toMatch(/calls: 4\n$/);
+      expect(await runInBackground(here(block('client', 'js', 'durable: 1')))).toBe(
+        block('client', 'text', 'calls: 3'),
+      );
+      expect(await runInBackground(here(block('live', 'js', 'calls/last')))).toMatch(/calls: 4\n$/);
       expect(us.store.log('calls/last').last(1)[0]?.value).toEqual({ from: '+3612345678' });
     } finally {
       await Promise.all([us, eu].map((node) => node.close()));
@@ -36,7 +38,7 @@ describe('the tour and the table of types', () => {
     const { us, eu, link, synchronised } = await twoRegions();
     const ports: Readonly<Record<string, string>> = { 7400: new URL(urlOf(us)).port, 7401: new URL(urlOf(eu)).port };
     const check = async (containing: string): Promise<void> => {
-      const lines = [...block('sh', containing).matchAll(/^redis-cli -p (\d+) (.*) # (\d+) in (us|eu)$/gm)];
+      const lines = [...block('redis', 'sh', containing).matchAll(/^redis-cli -p (\d+) (.*) # (\d+) in (us|eu)$/gm)];
       expect(lines).toHaveLength(2);
       for (const [line, port = '', command = '', result] of lines) {
         const { stdout } = await promisify(execFile)('redis-cli', ['-p', ports[port] as string, ...command.split(' ')]);
