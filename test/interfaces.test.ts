@@ -46,10 +46,10 @@ describe('the first example of each interface, and the table of types', () => {
       }
     };
     link.cut();
-    await check('incr visits');
+    await check('7400 incr visits');
     link.heal();
     await synchronised();
-    await check('get visits');
+    await check('7400 get visits');
   });
 
   it('links the table of tasks to the pages of the types', () => {
