@@ -12,7 +12,7 @@ import { ALL_PARTS, rightsIn } from '../../src/crdt/bounded/escrow-parts.js';
 import { VersionVector } from '../../src/crdt/version-vector.js';
 import { NO_CLUSTER } from '../../src/store/replica/cluster-view.js';
 import { Engine } from '../../src/store/engine.js';
-import type * as initialRights from '../../src/store/writes/escrow/initial-rights.js';
+import type * as initialRights from '../../src/store/data-types/escrow/initial-rights.js';
 import { Random } from '../../src/testing/random.js';
 import { extent, seeds } from '../runs.js';
 import { EncodedFrame, translate } from './exchange.js';
@@ -63,7 +63,7 @@ vi.mock('../../src/crdt/bounded/bounded-rights.js', async (original) => {
   };
 });
 
-vi.mock('../../src/store/writes/escrow/initial-rights.js', async (original) => {
+vi.mock('../../src/store/data-types/escrow/initial-rights.js', async (original) => {
   const real = await original<typeof initialRights>();
   class InitialRights extends real.InitialRights {
     constructor(...[replica, ...rest]: ConstructorParameters<typeof initialRights.InitialRights>) {

@@ -140,13 +140,13 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     bug: 'an heir spends the rights of a node that is only presumed dead',
     check: 'oversold',
     plan: { ...CALM, finale: 'presumed dead' },
-    edits: [['store/writes/escrow/former-members.ts', "return state === 'off';", 'return true;']],
+    edits: [['store/data-types/escrow/former-members.ts', "return state === 'off';", 'return true;']],
   },
   'mutual-refusal': {
     bug: 'nodes that each wait for most of a balance keep their rights',
     check: 'debit',
     plan: { ...CALM, regions: ['eu', 'us', 'ap'], nodes: 3, workloads: ['sellable'] },
-    edits: [['store/writes/escrow/rights-policy.ts', 'precedesGiver ? Math.min(lack, unused) : 0', '0']],
+    edits: [['store/data-types/escrow/rights-policy.ts', 'precedesGiver ? Math.min(lack, unused) : 0', '0']],
   },
   'unsaved-confirmation': {
     bug: 'a write with `durable: disk` is confirmed before the disk has it',
@@ -268,7 +268,7 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
     bug: 'a restarted node frees the rights of a durableOnly counter although other nodes have restarted too',
     check: 'oversold',
     plan: { ...CREDIT, severity: 'crashes', partitions: 1, fsync: '1s', faults: ['reboot', 'snapshot'] },
-    edits: [['store/writes/escrow/witnesses.ts', 'recorded === hash ? since : []', 'since']],
+    edits: [['store/data-types/escrow/witnesses.ts', 'recorded === hash ? since : []', 'since']],
   },
   'overlapping-grants': {
     bug: 'the decider grants a write while an earlier one to the same key is open',

@@ -150,7 +150,7 @@ describe.each([1, 2])('in a split of %d partitions', (partitions) => {
   it('a node that stops before it has used its notice freezes nothing', async () => {
     const story = async (world) => {
       beginSplit(world);
-      const { prototype } = program.import('store/writes/escrow/previous-actors.js').PreviousActors;
+      const { prototype } = program.import('store/data-types/escrow/previous-actors.js').PreviousActors;
       await stop(world, EU);
       const takeover = vi.spyOn(prototype, 'update').mockReturnValue(false);
       try {
@@ -214,7 +214,7 @@ describe.each([1, 2])('in a split of %d partitions', (partitions) => {
       world.faults.length = 0;
       Object.assign(world.plan, { hasDisks: false, partitions });
       // As in a large store, whose scan reaches the key late.
-      const { prototype } = program.import('store/writes/escrow/rights.js').Rights;
+      const { prototype } = program.import('store/data-types/escrow/rights.js').Rights;
       const background = vi.spyOn(prototype, 'run').mockReturnValue(undefined);
       try {
         await start(world, EU);

@@ -6,7 +6,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster } from '../../test/processes/cluster.js';
-import { QUIET_AFTER_MS } from '../../src/store/writes/escrow/rights-policy.js';
+import { QUIET_AFTER_MS } from '../../src/store/data-types/escrow/rights-policy.js';
 import { statusOf } from '../../test/processes/status.js';
 
 const LISTEN_MS = 2_500;

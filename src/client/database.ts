@@ -50,7 +50,7 @@ import { type ChangesOptions, followChanges } from './changes.js';
 import { isSame } from './same.js';
 import type { KeySettings } from '../store/api/key-settings.js';
 import type { WriteOutcome } from '../base/write-id.js';
-import type { LeaseStatus } from '../store/replica/lease-ports.js';
+import type { LeaseStatus } from '../store/data-types/shares/lease-source.js';
 
 export interface Connected {
   readonly url: string;

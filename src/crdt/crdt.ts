@@ -215,7 +215,7 @@ export interface Crdt {
     /** Encodes the canonical state without the entries that some replicas may have evicted. */
     canonical(slots: Slots, head: number, w: Writer): void;
   };
-  /** Whether nodes pass rights to each other after a merged change, as in bounded counters (store/writes/escrow/rights.ts). */
+  /** Whether nodes pass rights to each other after a merged change, as in bounded counters (store/data-types/escrow/rights.ts). */
   readonly isRebalanced?: true;
 
   // For speed only.

@@ -93,7 +93,7 @@ export type { Store, Synchronous, TransactionOptions } from '../store/api/store.
 export type { DocumentFunction, YjsArray, YjsDocument, YjsMap, YjsText } from '../store/data-types/yjs/yjs-document.js';
 export type { ChangesOptions } from './assembly/embedded-changes.js';
 export type { ChangePage, KeyChange } from '../protocol/changes.js';
-export type { LeaseStatus } from '../store/replica/lease-ports.js';
+export type { LeaseStatus } from '../store/data-types/shares/lease-source.js';
 export type { KeySettings } from '../store/api/key-settings.js';
 export type { TotalsHandle } from '../store/features/totals/totals-handle.js';
 export type { WriteId, WriteOutcome } from '../base/write-id.js';

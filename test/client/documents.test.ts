@@ -11,7 +11,7 @@ import { Homes } from '../../src/store/features/collections/homes.js';
 import { partHash } from '../../src/store/features/collections/key-parts.js';
 import { Waiters } from '../../src/store/features/collections/waiters.js';
 import { engineOf } from '../../src/store/engine.js';
-import { Rights } from '../../src/store/writes/escrow/rights.js';
+import { Rights } from '../../src/store/data-types/escrow/rights.js';
 import { forgetExpired } from '../../src/node/service/result-window.js';
 import { TurnShare } from '../../src/node/runtime/turn-share.js';
 import { itAtSize } from '../at-size.js';

@@ -6,7 +6,7 @@ import { afterEach, vi } from 'vitest';
 import { connect, type ConnectOptions, type Database } from '../../src/client/index.js';
 import type { Driver } from '../../src/node/cluster/driver.js';
 import { createNode, type MerganserNode, type NodeOptions } from '../../src/node/index.js';
-import { Rights } from '../../src/store/writes/escrow/rights.js';
+import { Rights } from '../../src/store/data-types/escrow/rights.js';
 import { DEFAULTS } from '../../src/sync/options.js';
 
 const closing: (() => Promise<void> | void)[] = [];

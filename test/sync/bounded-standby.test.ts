@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import { holdersOf } from '../../src/crdt/bounded/bounded-rights.js';
 import { bounded } from '../../src/crdt/bounded/bounded.js';
-import { AbsentHolders } from '../../src/store/writes/escrow/absent-holders.js';
-import { unusedRightsOf } from '../../src/store/writes/escrow/giving.js';
+import { AbsentHolders } from '../../src/store/data-types/escrow/absent-holders.js';
+import { unusedRightsOf } from '../../src/store/data-types/escrow/giving.js';
 import { code } from '../error-code.js';
 import { Lab, type LabNode } from './lab.js';
 import { most } from './trunk.js';

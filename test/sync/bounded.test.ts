@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import * as type from '../../src/crdt/bounded/bounded.js';
 import { PARTS } from '../../src/crdt/bounded/escrow-parts.js';
 import type { Bounded } from '../../src/store/data-types/handles/bounded.js';
-import { isAppliedFor, isFree, readOwnerships } from '../../src/store/writes/escrow/ownership-register.js';
+import { isAppliedFor, isFree, readOwnerships } from '../../src/store/data-types/escrow/ownership-register.js';
 import { Lab, type LabNode } from './lab.js';
 import { code } from '../error-code.js';
 import { mesh, most, trunkAt } from './trunk.js';

@@ -3,8 +3,8 @@ import { describe, expect, it, vi } from 'vitest';
 import { extent } from '../../property-tests/runs.js';
 import * as type from '../../src/crdt/bounded/bounded.js';
 import type { Bounded } from '../../src/store/data-types/handles/bounded.js';
-import { Rebalancer } from '../../src/store/writes/escrow/rebalancer.js';
-import { QUIET_AFTER_MS } from '../../src/store/writes/escrow/rights-policy.js';
+import { Rebalancer } from '../../src/store/data-types/escrow/rebalancer.js';
+import { QUIET_AFTER_MS } from '../../src/store/data-types/escrow/rights-policy.js';
 import { Lab, type LabNode } from './lab.js';
 
 const ACCOUNT = { min: 0 };

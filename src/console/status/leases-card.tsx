@@ -1,7 +1,7 @@
 /** The valid leases of presences. The card is hidden while there are none, or if the user may not read all keys. */
 import { type ReactNode, useEffect, useState } from 'react';
 import { formatSeconds } from '../../base/units.js';
-import type { LeaseStatus } from '../../store/replica/lease-ports.js';
+import type { LeaseStatus } from '../../store/data-types/shares/lease-source.js';
 import { useClient } from '../ui/hooks.js';
 import { count } from '../format.js';
 import { Card, StackingTable } from '../ui/cards.js';

@@ -20,7 +20,7 @@
  * the recipient's. The gift would stay spent, while the giver's initial rights were handed out again. So a delete must
  * also remove unseen rows. Only the generation identifies these rows, and they can arrive at any later time, for
  * example from a node that restarts from an old disk. A store can keep the generation under a hash of the key instead
- * (store/writes/escrow/deleted-counters.ts).
+ * (store/data-types/escrow/deleted-counters.ts).
  *
  * A state is a linked list in `slots` that begins at `head`. Each actor has a slot with the generation and its last
  * `dot` (the number of its write). One JavaScript object is attached to the list (`addObject`, `stateOf`). It has the

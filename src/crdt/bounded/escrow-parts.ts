@@ -1,7 +1,7 @@
 /**
  * Divides the rights with which a bounded counter begins into PARTS equal parts. A right is the permission to change
  * the counter by one (escrow.ts). The owner of each part is known in advance
- * (store/writes/escrow/initial-rights.ts), so the nodes need not agree on anything when a counter is created.
+ * (store/data-types/escrow/initial-rights.ts), so the nodes need not agree on anything when a counter is created.
  *
  * Example: a counter begins with 90 rights, so each part contains 3. A node that owns the parts 0 to 9 has 30 rights.
  */

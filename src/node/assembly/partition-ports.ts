@@ -2,7 +2,7 @@
  * The interfaces through which the parts of a node take part in partitioning (partitions.ts). A node without
  * partitions uses none.
  */
-import type { LeaseSource } from '../../store/replica/lease-ports.js';
+import type { LeaseSource } from '../../store/data-types/shares/lease-source.js';
 import type { Objects } from '../../objects/objects.js';
 import type { CellGroup } from '../../store/replica/cells/cell-group.js';
 import type { ExactDigest } from '../../store/replica/digests/exact-digest.js';

@@ -62,7 +62,7 @@ export function snapshotBudget(maxMemory: number): number {
 /**
  * The memory that snapshots may keep even on a full node, so that exports and small reads continue. It applies
  * separately to the earlier states of changed data, and to copies of keys. Larger copies must borrow free memory
- * (store/replica/budgets/snapshot-copies.ts).
+ * (store/features/snapshots/snapshot-copies.ts).
  */
 export function leastSnapshotBudget(maxMemory: number): number {
   return processLimit(maxMemory) / 32;

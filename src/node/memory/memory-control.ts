@@ -9,7 +9,7 @@
  *
  * Connections have a separate budget (connection-memory.ts). Snapshots copy the keys that they read, and these copies
  * only borrow free memory: they do not count as used, and are released when data needs the room
- * (store/replica/budgets/snapshot-copies.ts).
+ * (store/features/snapshots/snapshot-copies.ts).
  *
  * Each copy of a partition has a control of its own, which shares the measurements and all budgets of its node's.
  */

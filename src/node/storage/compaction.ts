@@ -15,7 +15,7 @@ import { addedMarksOf } from '../../store/features/erasure/added-marks.js';
 import { Traces } from '../../store/features/erasure/traces.js';
 import { RESERVED } from '../../store/replica/reserved-names.js';
 import { mayWriteInBackground } from '../../store/writes/background-writes.js';
-import { HASHED_TOMBSTONES } from '../../store/writes/escrow/deleted-counters.js';
+import { HASHED_TOMBSTONES } from '../../store/data-types/escrow/deleted-counters.js';
 import { Turn } from '../../system/turn.js';
 import { eraseRepliesInSessions } from './erased-replies.js';
 

@@ -7,7 +7,7 @@
  * Uses up to the highest `floor` may have been overwritten. No entry crosses a sector.
  */
 import { SIDES } from '../../crdt/bounded/escrow.js';
-import type { Use } from '../../store/replica/spending-record.js';
+import type { Use } from '../../store/data-types/escrow/spending-record.js';
 import { isTableHeader } from './migrations/spending-tables.js';
 
 export const HEADER_BYTES = 512;

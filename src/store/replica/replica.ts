@@ -34,7 +34,7 @@
  *     The exception is a cell that was dropped; then `ghostFloor` covers the change;
  *   - after `reindex`, the LIVE flag of a cell, the live count of its parent and the number of keys agree.
  */
-import type { LeaseIndex } from './lease-ports.js';
+import type { LeaseIndex } from '../data-types/shares/lease-source.js';
 import { ActorTable, INITIAL_ACTOR } from '../../base/actor.js';
 import { assert, verifying } from '../../base/assert.js';
 import { NEVER } from '../../base/expiry-time.js';
@@ -51,11 +51,11 @@ import { VersionVector } from '../../crdt/version-vector.js';
 import { Cells, CHILD, CONTESTED, EXPIRED, EXPIRES, GHOST, INTERNAL, LIVE, NO_CELL, NO_PARENT } from './cells/cells.js';
 import { Moment } from './moment.js';
 import { BeforeImages } from './before-images/before-images.js';
-import { SnapshotCopies } from './budgets/snapshot-copies.js';
+import { SnapshotCopies } from '../features/snapshots/snapshot-copies.js';
 import type { Caches } from './caches/caches.js';
-import { DocBackoff } from './budgets/doc-backoff.js';
-import { DocBuilds } from './budgets/doc-builds.js';
-import { DocMemory } from './budgets/doc-memory.js';
+import { DocBackoff } from '../data-types/yjs/doc-backoff.js';
+import { DocBuilds } from '../data-types/yjs/doc-builds.js';
+import { DocMemory } from '../data-types/yjs/doc-memory.js';
 import type { CellGroup } from './cells/cell-group.js';
 import { ChangedKeys } from './changes/changed-keys.js';
 import { Changes } from './changes/changes.js';
@@ -74,7 +74,7 @@ import { checkCapacity } from './cells/capacity.js';
 import { ScaleConflicts } from './indexes/scale-conflicts.js';
 import { contributionOf, isSumsName, readEntry, SessionTotal } from './indexes/session-entries.js';
 import type { DecodedFrame } from './frames/decoded-frame.js';
-import type { SpendingRecord } from './spending-record.js';
+import type { SpendingRecord } from '../data-types/escrow/spending-record.js';
 import { StringEdits } from './changes/string-edits.js';
 import type { PendingIndex } from './indexes/pending-index.js';
 import { OrderTrees } from './indexes/order-trees.js';

@@ -5,7 +5,7 @@
  *
  * One call can change several cells: a read of a group moves the group's position and marks an entry as pending. The
  * model therefore takes the changed cells from the store. It checks that they replicate correctly; whether they are the
- * right changes is tested in test/store/streams.test.ts.
+ * right changes is tested in test/store/data-types/handles/streams.test.ts.
  */
 import type { Value } from '../../base/value.js';
 import * as registers from '../../crdt/register/register.js';

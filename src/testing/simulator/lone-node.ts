@@ -6,7 +6,7 @@
 import { MerganserError } from '../../base/error.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import { Engine } from '../../store/engine.js';
-import { groupByKey, type Use } from '../../store/replica/spending-record.js';
+import { groupByKey, type Use } from '../../store/data-types/escrow/spending-record.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import { JournalWriter } from '../../sync/journal/journal-writer.js';
 import { Replicator } from '../../sync/replicator.js';

@@ -1,5 +1,5 @@
 /**
- * Gives all members the notice with which a node sells after its split (store/writes/escrow/split-notices.ts). It travels over
+ * Gives all members the notice with which a node sells after its split (store/data-types/escrow/split-notices.ts). It travels over
  * HTTP, because nodes of two layouts do not link.
  *
  * An empty file tells the first process after a split to do so. Its name has an incarnation beyond those of all old stores.

@@ -1,5 +1,5 @@
 /** The records of spent rights that release 0.4 has written, before the present format (../spending-format.ts). */
-import type { Use } from '../../../store/replica/spending-record.js';
+import type { Use } from '../../../store/data-types/escrow/spending-record.js';
 
 const OVERDRAFT_BYTES = 20;
 

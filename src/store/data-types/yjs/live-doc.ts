@@ -43,7 +43,7 @@ import type { DocLogs } from '../../../crdt/doc/doc-state.js';
 import { ChangeRecorder } from './doc-change-recorder.js';
 import { adoptEncodedValues } from './doc-encoded-values.js';
 import { DocIntegration } from './doc-integration.js';
-import { docTooLarge } from '../../replica/budgets/doc-memory.js';
+import { docTooLarge } from './doc-memory.js';
 import { DocProgress, type StoredUpdate } from './doc-progress.js';
 import { type SortedUpdate, sortUpdate } from './doc-sorted-update.js';
 import { markSplitPairs, replaceLoneHalves } from './doc-surrogates.js';

@@ -35,7 +35,7 @@ import { map } from '../../../crdt/containers/map.js';
 import type { Access } from '../../writes/access.js';
 import { mayWriteInBackground } from '../../writes/background-writes.js';
 import { isReservedName, LIVE } from '../../replica/cells/cells.js';
-import { readOwnerships } from '../../writes/escrow/ownership-register.js';
+import { readOwnerships } from '../../data-types/escrow/ownership-register.js';
 import { Register } from '../../data-types/handles/register.js';
 import { hashBytes } from '../../replica/indexes/key-index.js';
 import { RESERVED, reservedKey } from '../../replica/reserved-names.js';

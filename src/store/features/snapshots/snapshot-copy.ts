@@ -7,7 +7,7 @@
  * The content then stays readable, and its memory counts as ordinary data.
  */
 import { MerganserError } from '../../../base/error.js';
-import type { Owner, Releasable, SnapshotCopies } from '../../replica/budgets/snapshot-copies.js';
+import type { Owner, Releasable, SnapshotCopies } from './snapshot-copies.js';
 
 /** A running read. `release` clears `steps`, because the paused generator would keep the content in memory. */
 interface Read<Yield = unknown, Result = unknown> {

@@ -59,7 +59,7 @@ export interface Exemptions {
   readonly isKept?: ((head: number) => boolean) | undefined;
 }
 
-/** Tells which deleted bounded counters may be dropped (writes/escrow/deleted-counters.ts). */
+/** Tells which deleted bounded counters may be dropped (data-types/escrow/deleted-counters.ts). */
 interface CounterRecords {
   isTombstone(cell: number): boolean;
   /** Whether a tombstone is known to have a record. Looks nothing up. */

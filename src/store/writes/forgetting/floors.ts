@@ -2,8 +2,8 @@
  * Records in a reserved register that cleanup has stopped waiting for an evicted server, and reports what that can cause.
  * Such a record is a *floor*: a server that returns from below it lacks the protection of one kind (kinds.ts).
  */
-import type { EvictedNodes } from '../escrow/evicted-nodes.js';
-import { readReserved, writeReserved } from '../escrow/reserved-values.js';
+import type { EvictedNodes } from './evicted-nodes.js';
+import { readReserved, writeReserved } from '../reserved-values.js';
 import type { Replica } from '../../replica/replica.js';
 import { RESERVED, reservedKey } from '../../replica/reserved-names.js';
 import type { CellWriter } from '../cell-writer.js';

@@ -13,7 +13,7 @@
  */
 import { VersionVector } from '../../../crdt/version-vector.js';
 import type { Horizon, HorizonScope } from '../../replica/cluster-view.js';
-import type { EvictedNodes } from '../escrow/evicted-nodes.js';
+import type { EvictedNodes } from './evicted-nodes.js';
 import type { Replica } from '../../replica/replica.js';
 import type { CellWriter } from '../cell-writer.js';
 import { mayWriteInBackground } from '../background-writes.js';

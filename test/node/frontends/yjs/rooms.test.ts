@@ -5,7 +5,7 @@ import * as Y from 'yjs';
 import { describe, expect, it, vi } from 'vitest';
 import type { MerganserNode } from '../../../../src/node/index.js';
 import { itAtSize } from '../../../at-size.js';
-import { tangledUpdate } from '../../../store/tangled-update.js';
+import { tangledUpdate } from '../../../store/data-types/yjs/tangled-update.js';
 import { pauseWhen } from '../sdk/pauses.js';
 import { aClient, aCluster, aNode, atTheEnd, urlOf } from '../../nodes.js';
 import { anEditor as editorAt, type Editor, knows, textOf, until } from './editors.js';

@@ -112,7 +112,7 @@ export class Judgement {
       (trails.spanOf(lastOf(twin))?.first ?? Infinity) <= (trails.spanOf(version)?.last ?? 0) ||
       // "replaced twin": the version may be what has replaced it.
       this.#isRemoved(twin);
-    // A twin whose receipt is gone may have been anywhere (test/store/ids/twins.test.ts).
+    // A twin whose receipt is gone may have been anywhere (test/store/features/ids/twins.test.ts).
     return twins?.length === 1 || twins?.some((twin) => twin.actor !== execution.actor && isBefore(twin)) === true;
   }
 
@@ -233,7 +233,7 @@ export class Judgement {
     if (twin.until === undefined ? key.hasExpiry() : twin.until <= now) return true;
     // "dropped field": somebody has written the key over the twin.
     if (key.hasRivalOf(version)) return false;
-    // The heir of a deleter writes its own expiry again when it drops the kept one (test/store/ids/twins.test.ts).
+    // The heir of a deleter writes its own expiry again when it drops the kept one (test/store/features/ids/twins.test.ts).
     if (executions.some(({ until }) => until !== NEVER && until === key.until)) return false;
     // "renewed twin"
     return key.isRenewed(({ actor, dot }) => executions.some((one) => one.hasSeen(actor, dot)));
