@@ -31,7 +31,7 @@ it('spooled frames of all types keep the properties of replication', () => {
     if (random.chance(20)) spools.diskBytes = 200;
     stores.mockImplementation((options) => {
       const store = newStore(options);
-      store.replica.spools = spools;
+      store.host.spools = spools;
       clock = options.clock;
       return store;
     });

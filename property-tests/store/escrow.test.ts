@@ -211,7 +211,7 @@ class World {
     const node: Node = { index, store, incarnation, rows: NAMES.map(() => new VersionVector()), alive: true };
     const { replica } = store;
     const others = (): VersionVector[] => node.rows.filter((_, i) => i !== index);
-    replica.cluster = {
+    replica.host.cluster = {
       ...NO_CLUSTER,
       ensureBackedUp: (dot) =>
         injected.bug === 'spends rights before another node knows the published limit' ||

@@ -186,7 +186,7 @@ it('rows merge as the model of their fields does, under all faults and with spoo
     spools.hasMemoryFor = (bytes) => (hadMemory = !hadMemory || bytes % 16 !== 0 || random.chance(80));
     stores.mockImplementation((options) => {
       const db = newStore(options);
-      if (seed % 3 === 0) db.replica.spools = spools;
+      if (seed % 3 === 0) db.host.spools = spools;
       return db;
     });
     // Multiples of 7 are worlds of documents.

@@ -170,18 +170,19 @@ export class Replicator {
       settings,
       () => (this.carrier ?? this).membership.layouts,
     );
-    replica.cluster = this.#clusterView;
+    store.host.cluster = this.#clusterView;
     store.frontier.memory = settings.memory;
-    replica.checkMemoryForFrame = () => {
-      // Called repeatedly while a frame is decoded. Requesting 0 more bytes tests whether memory is already exhausted.
-      if (!settings.memory.hasRoomFor(0)) throw new MerganserError('OUT_OF_MEMORY', 'there is no memory for a frame');
+    store.host.transfers = {
+      checkMemoryForFrame: () => {
+        // Requesting 0 more bytes tests whether memory is already exhausted.
+        if (!settings.memory.hasRoomFor(0)) throw new MerganserError('OUT_OF_MEMORY', 'there is no memory for a frame');
+      },
+      isInTransfer: (cell) => sender.isInTransfer(cell),
     };
     replica.onDrop.add((dropped) => {
       this.receiver.noteDropped(dropped);
       sender.noteDropped(dropped);
     });
-    // Keeps the store from dropping a tombstone that an unfinished frame contains.
-    replica.isInTransfer = (cell) => sender.isInTransfer(cell);
   }
 
   // Inputs from the driver.

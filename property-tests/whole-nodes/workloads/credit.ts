@@ -74,7 +74,8 @@ function debitAtHome(world: World, account: Account): void {
   const debit = async (process: Process): Promise<void> => {
     const holding = holdingsOf(process).find(({ partition }) => partition === partitionOfKey(key, plan.partitions));
     if (holding === undefined || process.isEnding === true) return;
-    const { incarnation, witnessedSince } = holding.parts.engine.replica;
+    const { incarnation } = holding.parts.engine.replica;
+    const { witnessedSince } = holding.parts.engine.rights.evidence;
     for (const [earlier, sum] of confirmedBy)
       if (earlier >= witnessedSince && receipts(holding.node.store, earlier).value() < sum)
         throw new CheckFailed(`oversold: ${home} trusts its witnesses, but lacks debits that ${earlier} has confirmed`);

@@ -73,7 +73,7 @@ function hasRevokedLog({ incidents, running }: World): boolean {
   return running
     .filter(({ name }) => incidents.since(0, 'disk').some(({ nodes }) => nodes.includes(name)))
     .flatMap(holdingsOf)
-    .flatMap(({ parts }) => [...(parts.engine.replica.spendingRecord?.earlier.values() ?? [])])
+    .flatMap(({ parts }) => [...(parts.engine.rights.evidence.spendingRecord?.earlier.values() ?? [])])
     .some((log) => !log.isCompleteAfter(Infinity));
 }
 

@@ -179,7 +179,7 @@ export class NodeParts {
     const engine = makeEngine(options, resources);
     this.engine = engine;
     this.memory = this.#makeMemoryControl(folder);
-    if (engine.replica.spools !== undefined) resources.timing?.tuneSpools?.(engine.replica.spools);
+    if (engine.host.spools !== undefined) resources.timing?.tuneSpools?.(engine.host.spools);
     const role = host === undefined ? new NodeRole(this, options, credentials, storage) : new CopyRole(this, host);
     this.role = role;
     this.isSibling = role.isSibling;
@@ -522,7 +522,7 @@ function makeEngine(
   // Divide the rights to change future bounded counters now, so that new counters work even while members are down.
   // A cluster store has no bounded counters. After the end of each owner of rights, all nodes would query all others.
   if (host !== undefined || partitions === 1) engine.rights.assignInitialRights(host && COPY_RIGHTS_CHECK_MS);
-  engine.replica.docMemory.limit = keyBudget(maxMemory);
-  engine.replica.maxCellBytes = keyBudget(maxMemory);
+  engine.docBudgets.memory.limit = keyBudget(maxMemory);
+  engine.host.maxCellBytes = keyBudget(maxMemory);
   return engine;
 }

@@ -44,8 +44,7 @@ export function makeSharedParts(
 ): SharedParts {
   const { log, maxMemory, partitions, region, readScriptMs } = options;
   // Connections get a share of the free memory. Memory that the node can release on demand counts as free.
-  const budget = (): number =>
-    connectionBudget(maxMemory, memory.releasableBytes + engine.replica.snapshotCopies.bytes);
+  const budget = (): number => connectionBudget(maxMemory, memory.releasableBytes + engine.snapshotCopies.bytes);
   const clientLimit = connectionLimit(maxMemory, credentials.certificates?.isRequired === true);
   // Access tokens expire by `likelyTime`: the wall clock, unless it has jumped and another node contradicts it.
   const tokens = new Tokens(engine, () => engine.replica.expiryIndex.clock.likelyTime(), credentials.secret);

@@ -184,7 +184,7 @@ export class Driver implements TransportEvents, GroupedDriver {
   stop(): void {
     this.#isStopped = true;
     this.#options.store.onDirty = undefined;
-    this.#options.store.replica.leasedMembers?.close();
+    this.#options.store.leasedMembers.close();
     this.#cancelRequestedStep();
     clearImmediate(this.#nextNotification);
     clearImmediate(this.#nextLargeWork);
@@ -277,7 +277,7 @@ export class Driver implements TransportEvents, GroupedDriver {
   get #pauseMs(): number {
     const { replicator, store } = this.#options;
     // Clients that wait for rights poll, so `isAwaited` misses them.
-    return this.#stepPace.pauseOfWrites(replicator.urgency, store.replica.countersToRebalance.size > 0);
+    return this.#stepPace.pauseOfWrites(replicator.urgency, store.rights.hasQueuedCounters);
   }
 
   /** Subscribers get the changes of a peer before the peer gets its acknowledgement. */
@@ -401,7 +401,7 @@ export class Driver implements TransportEvents, GroupedDriver {
   #wakeAfterRoutine(isAck: boolean): void {
     const { replicator, store } = this.#options;
     const isAckDue = !isAck && ++this.#framesSinceStep >= FRAMES_PER_ACK;
-    const hasWork = isAckDue || replicator.hasDueFrame || store.replica.countersToRebalance.size > 0;
+    const hasWork = isAckDue || replicator.hasDueFrame || store.rights.hasQueuedCounters;
     this.wake(Math.max(this.#pauseMs, hasWork ? 0 : this.#stepPace.ackDelayMs));
     if (isAck) return;
     // Only the first change after a seal calls `onDirty`, and a local write must not wait as long.

@@ -30,6 +30,7 @@ import { reservedBytes, WorkingSet } from './working-set.js';
 import { Spools } from './spools.js';
 import { TotalsRoom } from './totals-room.js';
 import { IdRoom } from './id-room.js';
+import type { MemoryChecks } from '../../store/replica/host.js';
 
 /** `#releaseCopiesIfDue` can force a garbage collection, so it then pauses this many times as long. */
 const COPIES_PAUSE_FACTOR = 20;
@@ -89,7 +90,7 @@ export class MemoryControl {
     const storeMemory = {
       reusable: () => sumOver(this.#engines, (one) => one.reusableBytes),
       uncounted: () => sumOver(this.#engines, (one) => one.replica.cells.recordBytes),
-      borrowed: () => engine.replica.snapshotCopies.bytes,
+      borrowed: () => engine.snapshotCopies.bytes,
       mapped: () => this.#spill?.mappedBytes ?? 0,
       reserved: () => sumOver(this.#engines, reservedBytes),
       // A node that spills makes room that way. An allowance would only make it begin later.
@@ -129,13 +130,13 @@ export class MemoryControl {
       folder === undefined
         ? undefined
         : new Spill(engine, this.limit, spillStoreIn(folder, spill), host && host.#spill);
-    this.#spools = engine.replica.spools = new Spools(this.limit, folder);
+    this.#spools = engine.host.spools = new Spools(this.limit, folder);
     this.#isPostponing = isPostponing;
     engine.admitWrites = this.#admit;
     this.#totals = host ? host.#totals : new TotalsRoom(this.limit, this.#engines, () => this.releasableBytes);
     engine.openTotals.memory.hasRoom = this.#totals.hasRoom;
-    this.#installMemoryChecks();
-    this.#documentCacheBytes = Math.min(engine.replica.documentCacheBytes, documentCacheBudget(maxBytes));
+    engine.host.memory = this.#memoryChecks();
+    this.#documentCacheBytes = Math.min(engine.host.documentCacheBytes, documentCacheBudget(maxBytes));
     this.#divideCaches();
     this.#idRoom = host ? host.#idRoom : this.#newIdRoom(idBudget(maxBytes));
     engine.ids.limits.budgetBytes = () => this.#idBudget();
@@ -143,8 +144,9 @@ export class MemoryControl {
     engine.frontier.onProblem = (problem) => log.warn({}, problem);
     this.#limitSnapshots(maxBytes);
     if (host === undefined) return;
-    const { beforeImages, snapshotCopies } = host.#engine.replica;
-    engine.replica.snapshotCopies = snapshotCopies;
+    const { snapshotCopies } = host.#engine;
+    const { beforeImages } = host.#engine.replica;
+    engine.snapshotCopies = snapshotCopies;
     engine.replica.beforeImages.group = beforeImages.group.add(engine.replica.beforeImages);
   }
 
@@ -167,7 +169,8 @@ export class MemoryControl {
 
   /** Frees memory if it is short. Must be called regularly, because writes of other regions do not pass `#admit`. */
   check(mayMeasure = true): void {
-    const { beforeImages, snapshotCopies } = this.#engine.replica;
+    const { snapshotCopies } = this.#engine;
+    const { beforeImages } = this.#engine.replica;
     if (!this.#isCopy) this.#releaseCopiesIfDue();
     this.#workingSet.step(performance.now(), this.limit.isFull);
     this.#engine.replica.orderTrees.releaseIdle();
@@ -233,7 +236,8 @@ export class MemoryControl {
     this.#spill?.close();
     this.#spools.close();
     if (!this.#isCopy) return this.#workingSet.stop();
-    const { beforeImages, snapshotCopies } = this.#engine.replica;
+    const { snapshotCopies } = this.#engine;
+    const { beforeImages } = this.#engine.replica;
     this.#engines.delete(this.#engine);
     this.#controls.delete(this);
     this.#divideCaches();
@@ -252,16 +256,16 @@ export class MemoryControl {
     return sumOver(this.#engines, ({ ids }) => ids.bytes);
   }
 
-  /** A store may exceed its equal share by what the others leave unused. */
+  /** A store may exceed its equal part by what the others leave unused. */
   #idBudget(): number {
     const budget = this.#idRoom.budgetAt(performance.now());
     return Math.max(budget / this.#engines.size, budget + this.#engine.ids.bytes - this.#idBytes);
   }
 
   #divideCaches(): void {
-    for (const { replica, openTotals } of this.#engines) {
+    for (const { host, replica, openTotals } of this.#engines) {
       openTotals.memory.stores = this.#engines.size;
-      replica.documentCacheBytes = this.#documentCacheBytes / this.#engines.size;
+      host.documentCacheBytes = this.#documentCacheBytes / this.#engines.size;
       replica.pager.shareAmong(this.#engines.size);
       replica.slots.shareCacheAmong(this.#engines.size);
     }
@@ -293,38 +297,37 @@ export class MemoryControl {
     return Math.floor(this.limit.admit() / Math.ceil(this.#engines.size / STORES_PER_ALLOWANCE));
   };
 
-  /** The store cannot measure memory itself, so it calls these hooks. */
-  #installMemoryChecks(): void {
-    const { replica } = this.#engine;
-    replica.isMemoryFull = () => this.limit.isFullNow();
-    replica.isHeapExhausted = () => this.limit.isHeapExhausted();
-    // Whether a growing structure, such as an index, is about to take the process beyond its limit.
-    replica.exhaustsProcess = (grownBytes) => {
-      replica.snapshotCopies.makeRoom();
-      return this.limit.exhaustsProcess(grownBytes, this.releasableBytes);
-    };
-    // Called before a temporary allocation. Both throw OUT_OF_MEMORY, but only the first releases memory.
-    replica.makeRoomFor = (bytes) => this.#makeRoomFor(bytes);
-    replica.checkRoomFor = (bytes) => this.limit.checkRoomFor(bytes);
-    // Called while a command holds much memory. The second hook is for commands that a refusal would leave half done.
-    // They may use the *last room*: the safety margin below the limit of the process.
+  /** The store cannot measure memory itself, so it calls these. */
+  #memoryChecks(): MemoryChecks {
+    // Commands that a refusal would leave half done may use the *last room*: the safety margin below the limit of the
+    // process.
     const isLastRoom = true;
-    replica.checkRoomForCommand = (held, needed) => this.limit.checkRoomForCommand(held, needed);
-    replica.checkLastRoomForCommand = (held, needed) => this.limit.checkRoomForCommand(held, needed, isLastRoom);
+    return {
+      isMemoryFull: () => this.limit.isFullNow(),
+      isHeapExhausted: () => this.limit.isHeapExhausted(),
+      exhaustsProcess: (grownBytes) => {
+        this.#engine.snapshotCopies.makeRoom();
+        return this.limit.exhaustsProcess(grownBytes, this.releasableBytes);
+      },
+      makeRoomFor: (bytes) => this.#makeRoomFor(bytes),
+      checkRoomFor: (bytes) => this.limit.checkRoomFor(bytes),
+      checkRoomForCommand: (held, needed) => this.limit.checkRoomForCommand(held, needed),
+      checkLastRoomForCommand: (held, needed) => this.limit.checkRoomForCommand(held, needed, isLastRoom),
+    };
   }
 
   /** Releases copies of snapshots if data needs their memory. Throttled by COPIES_PAUSE_FACTOR. */
   #releaseCopiesIfDue(): void {
     const began = performance.now();
     if (began < this.#nextReleaseAt) return;
-    this.#engine.replica.snapshotCopies.makeRoom();
+    this.#engine.snapshotCopies.makeRoom();
     const now = performance.now();
     this.#nextReleaseAt = now + COPIES_PAUSE_FACTOR * (now - began);
   }
 
   /** Releases copies of snapshots until a temporary allocation of `bytes` fits. Errors: OUT_OF_MEMORY. */
   #makeRoomFor(bytes: number): void {
-    const { snapshotCopies } = this.#engine.replica;
+    const { snapshotCopies } = this.#engine;
     // This check counts the copies as free. If it throws, releasing them would not have helped.
     this.limit.checkRoomFor(bytes);
     const borrowedBytes = snapshotCopies.bytes;
@@ -335,7 +338,8 @@ export class MemoryControl {
 
   /** Open snapshots use memory for the earlier states of changed data, and for copies of the keys that they read. */
   #limitSnapshots(maxBytes: number): void {
-    const { beforeImages, snapshotCopies } = this.#engine.replica;
+    const { snapshotCopies } = this.#engine;
+    const { beforeImages } = this.#engine.replica;
     snapshotCopies.guaranteedBytes = leastSnapshotBudget(maxBytes);
     snapshotCopies.missingBytes = (bytes) => this.limit.missingBytes(bytes);
     snapshotCopies.missingBytesWithGarbage = (bytes) => this.limit.missingBytesWithGarbage(bytes);

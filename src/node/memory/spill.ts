@@ -46,7 +46,7 @@ export class Spill {
     this.#memory = memory;
     this.#file = file;
     this.#spilledBytes = new SpilledBytes(file, host && COPY_BUFFER_BYTES);
-    engine.replica.useDisk(this.#spilledBytes);
+    engine.useDisk(this.#spilledBytes);
   }
 
   /** The bytes that moving all values to disk would free; 0 while the disk is failing. */

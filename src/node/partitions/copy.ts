@@ -117,7 +117,7 @@ export class Copy {
       const carried = context.carried.get(partition);
       await copy.node.start(undefined, previous?.node.asPredecessor ?? carried);
       // Without a log of this process, the next one would freeze all that the notice allows.
-      if (resources.splitNotice !== undefined) copy.parts.engine.replica.spendingRecord?.begin();
+      if (resources.splitNotice !== undefined) copy.parts.engine.rights.evidence.spendingRecord?.begin();
       carried?.data?.close();
       context.carried.delete(partition);
       if (previous !== undefined) await copy.#takeDataOf(previous);

@@ -213,7 +213,7 @@ export class HeldPartition {
   /** How long a drop waits for a snapshot, which cannot move to another copy. */
   get #snapshotMs(): number {
     const { engine, replicator } = this.#context.host;
-    if (this.#closing.signal.aborted || engine.replica.isMemoryFull()) return 0;
+    if (this.#closing.signal.aborted || engine.replica.host.memory.isMemoryFull()) return 0;
     return replicator.membership.own.announced === 'leaving' ? SNAPSHOT_IN_LEAVE_MS : MAX_SNAPSHOT_MS;
   }
 

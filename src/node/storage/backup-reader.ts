@@ -155,7 +155,7 @@ export async function restoreBackup(
   const read = (bytes: Uint8Array, readers: readonly JournalReader[]): void => {
     file.signal?.throwIfAborted();
     store.checkWritable();
-    replica.checkMemoryForFrame();
+    replica.host.transfers.checkMemoryForFrame();
     for (const one of readers) one.read(bytes);
   };
   const visitor: BackupVisitor = {

@@ -151,7 +151,7 @@ export class Backups {
     const file = new StreamedFile(backup, released.signal);
     const undeletion = new Undelete(store, log, this.#documents);
     const around = (merge: () => void): void => {
-      store.replica.checkMemoryForFrame();
+      store.replica.host.transfers.checkMemoryForFrame();
       merge();
     };
     const reading = restoreBackup(undeletion.backup, file, unsigned ? undefined : secret, { around, isOwnData: true });

@@ -30,7 +30,7 @@ export class DocumentFilter {
     const turn = new Turn();
     const { replica } = this.#copy;
     while (replica.hasDeferredWork) {
-      this.#store.replica.checkMemoryForFrame();
+      this.#store.replica.host.transfers.checkMemoryForFrame();
       replica.runDeferredWork(CELLS_AT_ONCE);
       if (turn.isOver) await turn.next();
     }

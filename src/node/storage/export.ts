@@ -74,7 +74,7 @@ export async function* exportKeys(
   { read = readExportedKey, only, accepts }: ExportOptions = {},
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const turn = new Turn();
-  const incomplete = new Set(store.replica.keysInImport);
+  const incomplete = new Set(store.keysInImport);
   const view = store.snapshotView();
   const encoder = new TextEncoder();
   let text = '';

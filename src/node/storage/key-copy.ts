@@ -252,7 +252,7 @@ export class KeyCopy {
     const [store, { key, source, lines, digest }] = [this.#store, current];
     const [isFirst, { expireAt }] = [store.type(key) === undefined, plain];
     // Tells a collection with a backing store that the new document is whole.
-    if (isFirst) store.replica.keysInImport.add(key);
+    if (isFirst) store.keysInImport.add(key);
     try {
       store.transaction(() => {
         write();
@@ -264,7 +264,7 @@ export class KeyCopy {
     } catch (error) {
       if (error !== END_OF_TRIAL) throw error;
     } finally {
-      if (isFirst) store.replica.keysInImport.delete(key);
+      if (isFirst) store.keysInImport.delete(key);
     }
     current.hasWritten = true;
   }

@@ -62,7 +62,7 @@ export class StoredData implements DiskPort {
     const { folder, store, log, isAlone } = options;
     this.#options = options;
     // Tell replication that the writes of this process survive a restart, under its current actor (writer id).
-    store.replica.isActorOnDisk = true;
+    store.host.isActorOnDisk = true;
     this.aliveMark = new AliveMark(folder);
     this.members = new MemberFile(folder, log, isAlone);
   }
@@ -125,7 +125,7 @@ export class StoredData implements DiskPort {
     this.#recovery = undefined;
     // Otherwise a crash could leave other files without a journal, which looks like a loss.
     if (files.length === 0) await journal.save(/* needsFile */ true);
-    store.replica.spendingRecord = this.#spending = new SpendingFile(store.replica, {
+    store.rights.evidence.spendingRecord = this.#spending = new SpendingFile(store.replica, {
       folder: folder.path,
       journal,
       syncs: fsync === 'always',
@@ -148,7 +148,7 @@ export class StoredData implements DiskPort {
     const left: string[] = [];
     if (!(await this.journal.rewrite()))
       left.push(`its journal could not be rewritten: ${this.journal.status.problem ?? 'the volume lacks room'}`);
-    const { disk } = store.replica;
+    const { disk } = store.host;
     if (disk !== undefined && !(await new Turn().run(disk.scrub()))) left.push('its spill file could not be rewritten');
     return left;
   }

@@ -47,7 +47,7 @@ export class Undelete {
     const turn = new Turn();
     const { replica } = this.backup;
     while (replica.hasDeferredWork) {
-      this.#store.replica.checkMemoryForFrame();
+      this.#store.replica.host.transfers.checkMemoryForFrame();
       replica.runDeferredWork(KEYS_AT_ONCE);
       if (turn.isOver) await turn.next();
     }

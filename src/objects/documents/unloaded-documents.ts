@@ -129,10 +129,10 @@ export class UnloadedDocuments {
   }
 
   #noteCreation(cell: number): void {
-    const { replica } = this.#storage.store;
+    const { keysInImport, replica } = this.#storage.store;
     const key = replica.cells.name(cell);
     const [collection] = readDocumentKey(key) ?? [];
-    if (collection === undefined || this.#buckets.get(collection) === '' || replica.keysInImport.has(key)) return;
+    if (collection === undefined || this.#buckets.get(collection) === '' || keysInImport.has(key)) return;
     if (this.#created.size === 0) {
       this.#dotBefore = Math.max(0, replica.vv.get(replica.self) - 1);
       // Before the next frame, so that the mark reaches the disk and other nodes together with the document.

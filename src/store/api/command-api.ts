@@ -19,8 +19,10 @@ export class CommandApi {
   readonly moment: Moment;
   readonly node: string;
   readonly #replica: Replica;
+  readonly #keysInImport: ReadonlySet<string>;
 
-  constructor(replica: Replica) {
+  constructor(replica: Replica, keysInImport: ReadonlySet<string>) {
+    this.#keysInImport = keysInImport;
     this.#replica = replica;
     this.moment = replica.moment;
     this.node = replica.node;
@@ -83,11 +85,11 @@ export class CommandApi {
   }
 
   get maxCellBytes(): number {
-    return this.#replica.maxCellBytes;
+    return this.#replica.host.maxCellBytes;
   }
 
   isInImport(key: string): boolean {
-    return this.#replica.keysInImport.has(key);
+    return this.#keysInImport.has(key);
   }
 
   /** Errors: TOO_MANY_KEYS. */
@@ -97,7 +99,7 @@ export class CommandApi {
 
   /** Like `moment.checkRoom`, for work outside a command. Errors: OUT_OF_MEMORY. */
   checkRoom(heldBytes: number): void {
-    this.#replica.checkRoomForCommand(heldBytes);
+    this.#replica.host.memory.checkRoomForCommand(heldBytes);
   }
 
   /** The keys of one Redis database, or of all, without those that are not merged yet. */

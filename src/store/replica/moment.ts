@@ -5,6 +5,7 @@
  */
 import { longWork } from '../../base/long-work.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
+import type { ReplicaHost } from './host.js';
 
 const CHECK_INTERVAL_BYTES = 256 << 10;
 const NO_COMMAND = -1;
@@ -12,8 +13,7 @@ const NO_COMMAND = -1;
 interface ReplicaParts {
   readonly vv: VersionVector;
   readonly self: number;
-  checkRoomForCommand(heldBytes: number, neededBytes?: number): void;
-  checkLastRoomForCommand(heldBytes: number, neededBytes?: number): void;
+  readonly host: ReplicaHost;
 }
 
 export class Moment {
@@ -96,8 +96,8 @@ export class Moment {
   checkRoom(neededBytes: number): void {
     if (this.#dotBeforeCommand !== this.#dot()) return;
     const bytes = this.#heldBytes + neededBytes;
-    if (this.hasWritten || this.usesLastRoom) this.#replica.checkLastRoomForCommand(bytes, neededBytes);
-    else this.#replica.checkRoomForCommand(bytes, neededBytes);
+    if (this.hasWritten || this.usesLastRoom) this.#replica.host.memory.checkLastRoomForCommand(bytes, neededBytes);
+    else this.#replica.host.memory.checkRoomForCommand(bytes, neededBytes);
   }
 
   /** Exempts the rest of the running command, because it frees memory. */

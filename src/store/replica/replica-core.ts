@@ -9,6 +9,7 @@ import type { Cells } from './cells/cells.js';
 import type { Changes } from './changes/changes.js';
 import type { ClusterView } from './cluster-view.js';
 import type { Containers } from './indexes/containers.js';
+import type { ReplicaHost } from './host.js';
 
 export interface ReplicaCore {
   readonly cells: Cells;
@@ -18,6 +19,7 @@ export interface ReplicaCore {
   readonly changes: Changes;
   readonly containers: Containers;
   readonly self: number;
+  readonly host: ReplicaHost;
   readonly cluster: ClusterView;
   type(cell: number): Crdt;
   isContainer(cell: number): boolean;

@@ -25,8 +25,8 @@
  * Example: the first element is added to a set. `reindex` marks the cell of the element as live, and raises the number
  * of live elements of the set to 1. So the set is live as well, and the number of keys rises.
  *
- * All parts of the store can reach the replica. So it also holds state that these parts share, and callbacks that the
- * node installs, such as memory checks. This file only declares most of these fields.
+ * The replica gets all that it needs of its node from its `host`. A feature keeps its own state in `parts`, and learns of
+ * changes through the hooks, such as `onDrop`.
  *
  * Invariants:
  *   - the state is a function of the transactions that `vv` covers; `vv` changes only through local writes and `apply`;
@@ -34,7 +34,6 @@
  *     The exception is a cell that was dropped; then `ghostFloor` covers the change;
  *   - after `reindex`, the LIVE flag of a cell, the live count of its parent and the number of keys agree.
  */
-import type { LeaseIndex } from '../data-types/shares/lease-source.js';
 import { ActorTable, INITIAL_ACTOR } from '../../base/actor.js';
 import { assert, verifying } from '../../base/assert.js';
 import { NEVER } from '../../base/expiry-time.js';
@@ -46,16 +45,11 @@ import { isContainerCell } from '../../crdt/nesting.js';
 import { register } from '../../crdt/register/register.js';
 import { typeOfTag } from '../../crdt/registry.js';
 import { NO_SLOT, Slots } from '../../crdt/memory/slots.js';
-import type { SpilledBytes } from '../../crdt/memory/spilled-bytes.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import { Cells, CHILD, CONTESTED, EXPIRED, EXPIRES, GHOST, INTERNAL, LIVE, NO_CELL, NO_PARENT } from './cells/cells.js';
 import { Moment } from './moment.js';
 import { BeforeImages } from './before-images/before-images.js';
-import { SnapshotCopies } from '../features/snapshots/snapshot-copies.js';
 import type { Caches } from './caches/caches.js';
-import { DocBackoff } from '../data-types/yjs/doc-backoff.js';
-import { DocBuilds } from '../data-types/yjs/doc-builds.js';
-import { DocMemory } from '../data-types/yjs/doc-memory.js';
 import type { CellGroup } from './cells/cell-group.js';
 import { ChangedKeys } from './changes/changed-keys.js';
 import { Changes } from './changes/changes.js';
@@ -67,14 +61,13 @@ import { noteConflict } from './cells/type-conflicts.js';
 import type { KeyScope } from './cells/key-scope.js';
 import { KeyOrder, RESERVED_KEYS } from './indexes/key-order.js';
 import { KeyCounts } from './indexes/key-counts.js';
-import { NO_CLUSTER, type ClusterView } from './cluster-view.js';
+import type { ClusterView } from './cluster-view.js';
 import { FrameMerger } from './frames/frame-merger.js';
 import type { Overlay } from './frames/overlay.js';
 import { checkCapacity } from './cells/capacity.js';
 import { ScaleConflicts } from './indexes/scale-conflicts.js';
 import { contributionOf, isSumsName, readEntry, SessionTotal } from './indexes/session-entries.js';
 import type { DecodedFrame } from './frames/decoded-frame.js';
-import type { SpendingRecord } from '../data-types/escrow/spending-record.js';
 import { StringEdits } from './changes/string-edits.js';
 import type { PendingIndex } from './indexes/pending-index.js';
 import { OrderTrees } from './indexes/order-trees.js';
@@ -82,11 +75,12 @@ import { Pager } from './paging/pager.js';
 import { RecordColumn } from './paging/record-column.js';
 import { Prefetcher } from './cells/prefetcher.js';
 import { VerifyingCells, VerifyingSlots } from './verification.js';
-import { countEntries, presence } from '../../crdt/shares/presence.js';
-import type { SpoolPort } from './frames/spool.js';
 import type { Past } from './tokens/session-token.js';
 import { FEW_WRITERS, settle } from '../../crdt/merge/tails.js';
 import { Rows } from './rows/rows.js';
+import type { ReplicaHost } from './host.js';
+import { Parts } from './parts.js';
+import { TypeObservers } from './changes/type-observers.js';
 
 export interface ReplicaOptions {
   /** Unique name of the node in its cluster. */
@@ -109,6 +103,7 @@ export interface ReplicaOptions {
 
 export class Replica {
   readonly node: string;
+  readonly host: ReplicaHost;
   /** The actor under which this process writes: INITIAL_ACTOR, or the reused actor of an earlier process. */
   self: number = INITIAL_ACTOR;
   readonly clock: HybridClock;
@@ -157,20 +152,6 @@ export class Replica {
   readonly keyBirths: KeyBirths = new KeyBirths();
   /** The keys whose values may be evicted; undefined if there are none. */
   caches: Caches | undefined;
-  /** The memory limit for Yjs docs. */
-  readonly docMemory: DocMemory = new DocMemory();
-  /** The queue of Yjs docs to load. */
-  readonly docBuilds: DocBuilds = new DocBuilds();
-  /** Delays the retries after loading a Yjs doc has run out of memory. */
-  docBackoff: DocBackoff = new DocBackoff(
-    () => this.expiryIndex.clock.now(),
-    () => this.isMemoryFull(),
-  );
-  /**
-   * The size limit for a key of the types `log` and `top`, in bytes. Some work handles such a key as a whole, and so
-   * needs as much memory again.
-   */
-  maxCellBytes: number = Number.POSITIVE_INFINITY;
   /** Live keys that users see; excludes large frames that are not yet merged. */
   readonly keyCounts: KeyCounts = new KeyCounts();
   /**
@@ -186,16 +167,6 @@ export class Replica {
    * (handles/session-sums.ts). Cell of such a map → sum of its entries.
    */
   readonly sessionSums: Map<number, SessionTotal> = new Map();
-  /**
-   * Cell of each presence key → `actors.visibilityVersion` when its visible members were last updated. That version
-   * changes when a node goes down or returns, so a different value means that the members must be updated again.
-   */
-  readonly presenceSeenAt: Map<number, number> = new Map();
-  /** Undefined in the copies of snapshots. */
-  leasedMembers: LeaseIndex | undefined;
-
-  /** The members of reserved presences that have entries of several nodes (handles/gauge-ledger.ts). */
-  readonly movedSessions: Set<number> = new Set();
 
   // Removed cells, and cells from other replicas.
 
@@ -208,10 +179,12 @@ export class Replica {
 
   /** The states that open snapshots need. `save` must be called before a cell's state changes. */
   readonly beforeImages: BeforeImages;
-  /** The copies that snapshots have made of the keys that they read. */
-  snapshotCopies: SnapshotCopies = new SnapshotCopies();
-  /** Cells of bounded counters whose rights are rebalanced in the next step (escrow/rights.ts). */
-  readonly countersToRebalance: Set<number> = new Set();
+  /** The state of features that need only the replica. Others use `Access.parts`. */
+  readonly parts: Parts<Replica> = new Parts<Replica>(this);
+  /** Called by `reindex` with an element or field, and whether it is live now. Its flags are not updated yet. */
+  readonly onChildChange: TypeObservers<boolean> = new TypeObservers();
+  /** Called with a cell into which a frame was merged, and whether that brought writes which the cell lacked. */
+  readonly onMerge: TypeObservers<boolean> = new TypeObservers();
   /** Called with cells that are about to be released: their state is gone, their names still exist. */
   readonly onDrop: Set<(dropped: ReadonlySet<number>) => void> = new Set();
   /**
@@ -221,10 +194,6 @@ export class Replica {
   readonly onRollback: (() => void)[] = [];
   /** Called with each cell under a reserved name that was created or has changed. */
   readonly onReservedChange: Set<(cell: number) => void> = new Set();
-  /** The keys that an import has begun to write, and has not finished. */
-  readonly keysInImport: Set<string> = new Set();
-  /** By key of a gauge: the total that this node's client sessions contribute to it. Totals of 0 are omitted. */
-  readonly sessionShares: Map<string, number> = new Map();
   /** Called with the cell of each user key that becomes visible. Set by key-watches.ts. */
   onKeyCreated: ((cell: number) => void) | undefined;
   /** For followed prefixes, totals and background work. */
@@ -233,56 +202,17 @@ export class Replica {
   onKeyVanished: ((cell: number) => void) | undefined;
   /** The clock and the temporary memory of the running command. */
   readonly moment: Moment;
-  /** True while `repair` runs. If it remains true after an exception, the state is inconsistent. */
-  isRepairing = false;
-
-  // Set by the layers above.
-
-  /** The other nodes, as the replication layer knows them. */
-  cluster: ClusterView = NO_CLUSTER;
   /**
    * The dot of this node's last write that was sent in any frame. No other node can have a later write of this node.
    */
   sentDot = 0;
-  /**
-   * Whether this process saves its writes to disk. Its actor is then known outside the process, and must not change.
-   */
-  isActorOnDisk = false;
-  /** Provides files for the frames that do not fit beside the data. */
-  spools: SpoolPort | undefined;
-  /** Set if the node has a data folder. */
-  spendingRecord: SpendingRecord | undefined;
-  /** This replica has every confirmed write of its node's processes from this incarnation on (escrow/witnesses.ts). */
-  witnessedSince: number = Number.POSITIVE_INFINITY;
-  /** Called from time to time while a frame is decoded. Errors: OUT_OF_MEMORY. */
-  checkMemoryForFrame: () => void = () => undefined;
-  /** Whether this node has no memory for writes of its clients. Unlike the check of a write, it evicts nothing. */
-  isMemoryFull: () => boolean = () => false;
-  /** Whether the JavaScript heap is about to run out, which would end the process. May collect garbage. */
-  isHeapExhausted: () => boolean = () => false;
-  /**
-   * Whether a structure, such as the indexes, that has grown by `grownBytes` is about to exhaust the process's memory.
-   */
-  exhaustsProcess: (grownBytes: number) => boolean = () => false;
-  /** Called while a command holds much memory (node/memory/memory-limit.ts). Errors: OUT_OF_MEMORY. */
-  checkRoomForCommand: (heldBytes: number, neededBytes?: number) => void = () => undefined;
-  /** Like `checkRoomForCommand`, but refuses the command only when the process has exceeded its limit. */
-  checkLastRoomForCommand: (heldBytes: number, neededBytes?: number) => void = () => undefined;
-  /** Frees memory if necessary. Call it before allocating `bytes` of heap in one step. Errors: OUT_OF_MEMORY. */
-  makeRoomFor: (bytes: number) => void = () => undefined;
-  /** Like `makeRoomFor`, but releases nothing. */
-  checkRoomFor: (bytes: number) => void = () => undefined;
-  /** The size limit of the cache of decoded documents (collections/document-cache.ts). A small node lowers it. */
-  documentCacheBytes: number = 32 << 20;
-  /** Whether an unfinished frame for a peer contains the cell, which must not be dropped meanwhile (ghosts.ts). */
-  isInTransfer: (cell: number) => boolean = () => false;
   /** One callback per running backup: whether that backup still needs the cell (sync/journal/journal-writer.ts). */
   readonly backups: Set<(cell: number) => boolean> = new Set();
 
-  /** Values of registers that were moved to disk; undefined without a disk. */
-  disk: SpilledBytes | undefined;
+  #isRepairing = false;
 
-  constructor(options: ReplicaOptions) {
+  constructor(options: ReplicaOptions, host: ReplicaHost) {
+    this.host = host;
     this.node = options.node;
     this.rows = new Rows(this, options.cellGroup?.rowPolicy);
     this.actors = options.actors ?? new ActorTable();
@@ -316,11 +246,7 @@ export class Replica {
     this.expiryIndex = new ExpiryIndex(this, this.moment.now);
     this.beforeImages = new BeforeImages(this);
     this.onDrop.add((dropped) => {
-      if (this.presenceSeenAt.size + this.sessionSums.size === 0) return;
-      for (const cell of dropped) {
-        this.presenceSeenAt.delete(cell);
-        this.sessionSums.delete(cell);
-      }
+      if (this.sessionSums.size > 0) for (const cell of dropped) this.sessionSums.delete(cell);
     });
     const self = this.actors.intern(options.node, options.incarnation);
     assert(self === this.self, 'the first actor is the one that this process began');
@@ -334,6 +260,11 @@ export class Replica {
     const cellBytes = cells.bytes + this.pager.packed.bytes;
     const orderBytes = orderTrees.bytes + (this.pendingIndex?.bytes ?? 0);
     return cellBytes + slots.bytes + changes.bytes + containers.bytes + expiryBytes + orderBytes;
+  }
+
+  /** The other nodes. */
+  get cluster(): ClusterView {
+    return this.host.cluster;
   }
 
   /** The incarnation of this process. */
@@ -470,17 +401,16 @@ export class Replica {
     const isLive = hasContent && (flags & EXPIRED) === 0;
     const wasLive = (flags & LIVE) !== 0;
     const isChild = (flags & CHILD) !== 0;
-    if (isChild && type === presence) this.leasedMembers?.note(cell, head);
+    if (isChild) this.onChildChange.notify(type.tag, cell, isLive);
     // Move a member of a sorted container to the position of its score. Undefined removes it from the order.
     if (isChild && type.score !== undefined) {
       const parent = this.cells.parent(cell);
       this.orderTrees.update(parent, cell, isLive ? type.score(this.slots, head) : undefined);
       this.pendingIndex?.note(parent, cell, isLive);
     }
-    if (isChild && type === presence) this.#noteMovedSession(cell, head);
     // The entries of session sums are register fields of a reserved map.
     if (isChild && this.sessionSums.size > 0 && type.tag === register.tag) this.#updateSessionSum(cell, head, isLive);
-    const createdKey = isLive === wasLive ? NO_CELL : this.#setLive(cell, type, flags, isLive);
+    const createdKey = isLive === wasLive ? NO_CELL : this.#setLive(cell, flags, isLive);
     if ((flags & INTERNAL) !== 0) {
       // The scale of a counter is stored under a reserved key, so this change may begin or end a conflict.
       this.scaleConflicts.note(this.cells, this.slots, cell);
@@ -494,12 +424,6 @@ export class Replica {
   settle(cell: number): void {
     if (this.actors.size > FEW_WRITERS || this.verifies)
       settle(this.slots, this.cells.head(cell), this.type(cell), this.self, this.verifies);
-  }
-
-  #noteMovedSession(cell: number, head: number): void {
-    if (this.cells.hasFlag(this.cells.parent(cell), INTERNAL) && countEntries(this.slots, head) > 1)
-      this.movedSessions.add(cell);
-    else this.movedSessions.delete(cell);
   }
 
   #noteCustomType(tag: number): void {
@@ -527,10 +451,10 @@ export class Replica {
    * Records that a cell has appeared or disappeared. Returns the user's key that became visible as a result, or
    * NO_CELL.
    */
-  #setLive(cell: number, type: Crdt, flags: number, isLive: boolean): number {
+  #setLive(cell: number, flags: number, isLive: boolean): number {
     this.cells.setFlag(cell, LIVE, isLive);
     let createdKey = NO_CELL;
-    if ((flags & CHILD) !== 0) createdKey = this.#setChildLive(cell, type, isLive);
+    if ((flags & CHILD) !== 0) createdKey = this.#setChildLive(cell, isLive);
     else if ((flags & INTERNAL) !== 0) this.reservedKeyOrder.noteChange(cell);
     else {
       this.#setKeyLive(cell, isLive);
@@ -543,12 +467,9 @@ export class Replica {
   /**
    * `#setLive` for a child. Also reindexes the parent, which appears with its first child and disappears with its last.
    */
-  #setChildLive(cell: number, type: Crdt, isLive: boolean): number {
+  #setChildLive(cell: number, isLive: boolean): number {
     const parent = this.cells.parent(cell);
     this.containers.setLive(parent, cell, isLive);
-    // Starts to track a presence key when its first member appears (handles/presence.ts).
-    if (type.dependsOnLiveness === true && !this.presenceSeenAt.has(parent))
-      this.presenceSeenAt.set(parent, this.actors.visibilityVersion);
     const staysLive =
       (this.cells.flags(parent) & (LIVE | INTERNAL | EXPIRED)) === LIVE && (isLive || this.containers.live(parent) > 0);
     return staysLive ? NO_CELL : this.reindex(parent);
@@ -568,15 +489,9 @@ export class Replica {
     else this.onKeyVanished?.(cell);
   }
 
-  /** Allows values of registers to move to disk when memory is short. Must be called before the first write. */
-  useDisk(disk: SpilledBytes): void {
-    this.disk = disk;
-    this.slots.arena.useDisk(disk);
-  }
-
   /** Size of the values that were moved to disk, in bytes. */
   get diskBytes(): number {
-    return this.disk?.diskBytes ?? 0;
+    return this.host.disk?.diskBytes ?? 0;
   }
 
   // Frames of other replicas (frames/frame-merger.ts).
@@ -643,11 +558,16 @@ export class Replica {
 
   // Changes, and cells that are dropped.
 
+  /** True while `repair` runs. If it remains true after an exception, the state is inconsistent. */
+  get isRepairing(): boolean {
+    return this.#isRepairing;
+  }
+
   /** Runs a repair of cells (sync/scrub/cell-repair.ts). If `work` throws, `isRepairing` deliberately stays true. */
   repair<T>(work: () => T): T {
-    this.isRepairing = true;
+    this.#isRepairing = true;
     const result = work();
-    this.isRepairing = false;
+    this.#isRepairing = false;
     return result;
   }
 

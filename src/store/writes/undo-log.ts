@@ -90,7 +90,7 @@ export class UndoLog {
     if (this.size >= MAX_SAVED)
       throw new MerganserError('OUT_OF_MEMORY', 'the transaction changes too many elements to be undone; divide it');
     this.#bytes += bytes;
-    if (this.#bytes % CHECK_INTERVAL_BYTES < bytes) this.#replica.checkLastRoomForCommand(this.#bytes);
+    if (this.#bytes % CHECK_INTERVAL_BYTES < bytes) this.#replica.host.memory.checkLastRoomForCommand(this.#bytes);
   }
 
   /** Keeps the changes: discards the saved copies and the rollback callbacks. */

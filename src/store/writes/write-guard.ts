@@ -14,6 +14,8 @@ import type { SnapshotImages } from '../replica/before-images/snapshot-images.js
 import { UndoLog } from './undo-log.js';
 
 export class WriteGuard {
+  /** The keys that an import has begun to write, and has not finished. */
+  readonly keysInImport: Set<string> = new Set();
   /** Whether `beforeChange` must be called: a transaction or a snapshot is open, or writes are refused. */
   isActive = false;
   readonly #replica: Replica;
@@ -196,7 +198,7 @@ export class WriteGuard {
     } catch (refusal) {
       if (this.#higherLimits === 0) throw refusal;
       try {
-        this.#replica.checkMemoryForFrame();
+        this.#replica.host.transfers.checkMemoryForFrame();
       } catch {
         // Throw the first error, which tells the client the memory in use and the remedy. The second is about frames.
         throw refusal;

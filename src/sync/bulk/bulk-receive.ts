@@ -106,7 +106,7 @@ export class BulkReceive {
   constructor(replica: Replica, begin: Begin, keepsKnownValues = false) {
     this.#keepsKnownValues = keepsKnownValues;
     this.#replica = replica;
-    this.#spools = !keepsKnownValues && replica.vv.dots.some((n) => n > 0) ? replica.spools : undefined;
+    this.#spools = !keepsKnownValues && replica.vv.dots.some((n) => n > 0) ? replica.host.spools : undefined;
     this.#staging = replica.merger.openStagingArea();
     this.id = begin.id;
     this.expected = begin.expectedCells;

@@ -172,14 +172,14 @@ export class OwnIncarnation {
 
   /** Whether this process has never met another node, and its actor exists only in its memory. */
   get #hasAlwaysBeenAlone(): boolean {
-    const { self, isActorOnDisk } = this.#store.replica;
+    const { self, host } = this.#store.replica;
     const { forgotten: forgottenUpTo } = this.#own;
     // Any node that this process has met is still in the member table, unless old rows were deleted. `forgottenUpTo` is
     // the cutoff time of such deletions, and 0 if there were none.
     const hasMetNoNode = this.#parts.table.size === 1 && forgottenUpTo === 0;
     // INITIAL_ACTOR is the new actor with which each process starts. An actor that was reused or saved is known
     // outside this process, so its incarnation must not change.
-    const isActorInMemoryOnly = self === INITIAL_ACTOR && !isActorOnDisk;
+    const isActorInMemoryOnly = self === INITIAL_ACTOR && !host.isActorOnDisk;
     return hasMetNoNode && isActorInMemoryOnly;
   }
 

@@ -272,7 +272,7 @@ export class Receiver {
     if (stream.isRefused && epoch <= (stream.postponed?.epoch ?? -1)) return;
     // `memory.share` is the used fraction of the memory limit. `#resumePostponed` compares it to detect freed memory.
     stream.postpone(epoch, transfer === undefined ? memory.share : stream.shareBeforeTransfer, now, postponeMs);
-    if (transfer === undefined || this.#replica.spools === undefined || link.isIsolated) return;
+    if (transfer === undefined || this.#replica.host.spools === undefined || link.isIsolated) return;
     stream.postponed!.until = Number.POSITIVE_INFINITY;
     stream.refetch ??= new Refetch(this.#replica, link.admittedMember, this.#options);
     stream.refetch.noteFailure(stream.shareBeforeTransfer, transfer.refusedByDisk, now);
@@ -288,7 +288,7 @@ export class Receiver {
     const message = stream.fragments.add(fragment);
     // `fragment.length` is the length of the whole message, so memory is checked only at the first fragment.
     // The reserve of the node suffices for one message on its way to a file.
-    const maySpool = this.#replica.spools !== undefined && fragment.length <= this.#options.maxInFlightBytes;
+    const maySpool = this.#replica.host.spools !== undefined && fragment.length <= this.#options.maxInFlightBytes;
     if (fragment.index === 0 && !maySpool && !this.#options.memory.hasRoomFor(fragment.length))
       return this.#postponeEpoch(link, fragment.epoch, now);
     if (message === 'gap') return this.#refuseEpoch(link, stream, fragment.epoch, now);
@@ -365,7 +365,7 @@ export class Receiver {
     // search through all parked ones (`jointCover`), so a burst of frames would take quadratic time.
     const hasRoom = this.#options.memory.hasRoomFor(bytes);
     // The first frame of an epoch defines all its cells, and so can pass for the COMMIT of a transfer without chunks.
-    const needsFile = !hasRoom && !isCommit && seq === 0 && this.#replica.spools !== undefined;
+    const needsFile = !hasRoom && !isCommit && seq === 0 && this.#replica.host.spools !== undefined;
     if (needsFile) this.#beginWithoutChunks(link, stream, start);
     const transfer = isCommit || needsFile ? stream.transfer : undefined;
     if (!hasRoom && transfer?.spoolIfDue(bytes) !== true) return this.#postponeEpoch(link, epoch, now);

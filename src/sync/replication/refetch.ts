@@ -55,14 +55,14 @@ export class Refetch {
     const pauses = (now - this.#failedAt) / (2 * postponeMs);
     if (pauses < 1 || now - this.#checkedAt < postponeMs / 2) return false;
     this.#checkedAt = now;
-    const { expiryIndex, keyCounts, spools } = this.#replica;
+    const { expiryIndex, keyCounts, host } = this.#replica;
     const expired = expiryIndex.unremoved === this.#expiredKeys ? 0 : expiryIndex.unremoved;
     const hasRoom =
       this.#isSuperseded() ||
       memory.share < this.#ownShare - FREED_FRACTION ||
       this.#sender.memoryShare < this.#senderShare - FREED_FRACTION ||
       expired > MANY_EXPIRED * keyCounts.total ||
-      (this.#refusedByDisk !== undefined && spools?.hasDiskFor(this.#refusedByDisk) === true);
+      (this.#refusedByDisk !== undefined && host.spools?.hasDiskFor(this.#refusedByDisk) === true);
     const hasChanged = expired > 0 || this.#countWrites() !== this.#writes;
     const repeats = this.#failures - 1;
     if (!hasRoom && pauses < (hasChanged ? Math.min(MAX_PAUSE_FACTOR, 4 ** repeats) : 2 * 8 ** repeats)) return false;

@@ -157,7 +157,7 @@ class CellDecoder {
     let leftAtMemoryCheck = r.left;
     while (!r.done) {
       if (leftAtMemoryCheck - r.left > BYTES_PER_MEMORY_CHECK) {
-        this.#replica.checkMemoryForFrame();
+        this.#replica.host.transfers.checkMemoryForFrame();
         leftAtMemoryCheck = r.left;
       }
       this.#replica.cells.records.packIfDue();

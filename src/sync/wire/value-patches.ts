@@ -116,7 +116,7 @@ export function readPatched(
     // A merge takes no value from a write that it knows, so that needs no base.
     const restored = readAndApply(r, head, isKnown ? undefined : bodyOfBase(replica, cell, actor, base, version));
     lacksBase ||= restored === undefined && !isKnown;
-    if (restored !== undefined) replica.checkMemoryForFrame();
+    if (restored !== undefined) replica.host.transfers.checkMemoryForFrame();
     const write = new Reader(restored ?? withoutValue(head));
     const stored = readContent(staging, write, isKnown);
     if (!write.done) throw malformed('bytes after its value');

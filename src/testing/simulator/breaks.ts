@@ -22,6 +22,7 @@ import type { Break } from './break.js';
 import { EXCHANGE_BREAKS } from './exchange-breaks.js';
 import type { Process } from './process.js';
 import { TYPE_BREAKS } from './type-breaks.js';
+import { PresenceIndex } from '../../store/data-types/shares/presence-index.js';
 
 /** Returns an `introduce` function that passes each received frame through `change` before the replica applies it. */
 function changingFrames(change: (frame: DecodedFrame) => DecodedFrame): (process: Process) => void {
@@ -223,8 +224,8 @@ export const BREAKS: Readonly<Record<string, Break>> = {
       },
     },
     from: 53,
-    introduce: ({ store: { replica } }) => {
-      replica.isInTransfer = () => false;
+    introduce: ({ store: { host } }) => {
+      host.transfers = { ...host.transfers, isInTransfer: () => false };
     },
   },
   'collect-unstable': {
@@ -340,7 +341,7 @@ export const BREAKS: Readonly<Record<string, Break>> = {
     bias: { types: ['presence'], faults: ['cut', 'pause'], shape: 'mesh' },
     introduce: ({ store: { replica } }) => {
       // Make the cached list of visible members always look up to date, so that it is never recomputed.
-      replica.presenceSeenAt.get = () => replica.actors.visibilityVersion;
+      replica.parts.of(PresenceIndex).seenAt.get = () => replica.actors.visibilityVersion;
     },
   },
   'ignore-leaving': {

@@ -59,7 +59,8 @@ export class Disks {
     const { replica } = store;
     const before = this.#folders.get(name);
     // The journal makes the process's actor known outside the process, so the replica must not change its actor.
-    replica.isActorOnDisk = true;
+    // Release 0.9 has no host, and keeps the flag in its replica.
+    Object.assign('host' in store ? store.host : replica, { isActorOnDisk: true });
     // An evicted (`fenced`) node starts again without its data.
     const isUsable = before !== undefined && !before.owner.fenced;
     const files = isUsable ? (before.old ?? readableFiles(before)) : [];

@@ -101,7 +101,7 @@ export class LoneNode {
     const wall = (): number => EPOCH_MS + this.#now;
     const store = new Engine({ node: 'lone', incarnation, clock: wall });
     const { replica } = store;
-    replica.isActorOnDisk = true;
+    store.host.isActorOnDisk = true;
     for (const file of this.#files) {
       const reader = new JournalReader(replica);
       for (const message of file) reader.read(message);
@@ -121,7 +121,7 @@ export class LoneNode {
         { byKey: groupByKey(isComplete ? uses : uses.filter(isSynced)), isCompleteAfter: () => isComplete },
       ] as const;
     });
-    replica.spendingRecord = {
+    store.rights.evidence.spendingRecord = {
       earlier: new Map(earlier),
       ensureSaved: (dot) => dot <= this.#process.synced.get(replica.self),
       note: (use) => void own.push(use),

@@ -26,7 +26,7 @@ it('a full node exports small keys, and refuses to copy a large one', async () =
     memory.check();
     lines += chunk.filter((byte) => byte === 0x0a).length;
   }
-  expect([memory.limit.isFull, lines, db.replica.snapshotCopies.bytes]).toEqual([true, 100, 0]);
+  expect([memory.limit.isFull, lines, db.snapshotCopies.bytes]).toEqual([true, 100, 0]);
 });
 
 it('a node pauses between the garbage collections that a copy in use requires', () => {
@@ -35,7 +35,7 @@ it('a node pauses between the garbage collections that a copy in use requires', 
   let now = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);
   onTestFinished(() => clock.mockRestore());
-  const makeRoom = vi.spyOn(db.replica.snapshotCopies, 'makeRoom').mockImplementation(() => void (now += 10));
+  const makeRoom = vi.spyOn(db.snapshotCopies, 'makeRoom').mockImplementation(() => void (now += 10));
   for (; now < 300; now += 10) memory.check();
   expect(makeRoom).toHaveBeenCalledTimes(2);
 });

@@ -10,7 +10,7 @@ it.each([256 << 20, 1 << 30, defaultMaxMemory()])(
   async (maxMemory) => {
     const { store } = await aNode({ maxMemory });
     const memoryOfTests = process.memoryUsage.rss() - (64 << 20);
-    expect(engineOf(store).replica.docMemory.limit).toBeLessThan(connectionBudget(maxMemory, memoryOfTests));
+    expect(engineOf(store).docBudgets.memory.limit).toBeLessThan(connectionBudget(maxMemory, memoryOfTests));
   },
 );
 

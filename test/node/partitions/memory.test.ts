@@ -107,7 +107,7 @@ it.each(['cache', 'disk'])(
 it('snapshots, cached documents and sessions have one budget for all copies', async () => {
   const a = await aHolder('a');
   const engines = enginesOf(a);
-  expect(engines[0]!.replica.documentCacheBytes).toBeLessThan((32 << 20) / PARTITIONS);
+  expect(engines[0]!.replica.host.documentCacheBytes).toBeLessThan((32 << 20) / PARTITIONS);
   write([a], 'key', 20);
   for (const engine of engines) {
     const snapshot = engine.snapshot();

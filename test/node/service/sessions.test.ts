@@ -228,7 +228,7 @@ describe("a client's session", () => {
 
   it('that is closed does not count against the limit while it waits, and is not lost beyond its own budget', () => {
     const { store, timers, sessions } = setUp();
-    store.replica.cluster = { ...store.replica.cluster, isKnownToAll: () => false, isKnownToMembers: () => false };
+    store.host.cluster = { ...store.replica.cluster, isKnownToAll: () => false, isKnownToMembers: () => false };
     const giveUp = vi.spyOn(store.frontier, 'giveUp');
     const jobs = MAX_EXACTLY_ONCE_SESSIONS + 2;
     for (let i = 0; i < jobs; i++) {
@@ -601,7 +601,7 @@ describe('the record of refused writes', () => {
 
 it('a full node accepts few new sessions with exactlyOnce, and continues the stored ones', () => {
   const { store, sessions } = setUp();
-  store.replica.isMemoryFull = () => true;
+  store.host.memory.isMemoryFull = () => true;
   const open = (i: number, isStored = false): void => {
     const { session } = sessions.find(`${SESSION}-${i}`);
     session.isExactlyOnce = true;

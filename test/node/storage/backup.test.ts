@@ -366,8 +366,8 @@ describe('a backup beside writers', () => {
 
   it('fails if the node needs the memory of its unread parts', async () => {
     const db = largeStore();
-    db.replica.snapshotCopies.guaranteedBytes = 1000;
-    db.replica.isMemoryFull = () => true;
+    db.snapshotCopies.guaranteedBytes = 1000;
+    db.host.memory.isMemoryFull = () => true;
     await copyOf(db, () => {});
     await expect(copyOf(db, (part) => outrun(db, part))).rejects.toEqual(code('OUT_OF_MEMORY'));
     expect(db.replica.backups.size).toBe(0);

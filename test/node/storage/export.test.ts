@@ -342,7 +342,7 @@ it('a replacement takes one step, and also removes what clients have written whi
 it('a replacement is refused if the heap has no room to undo it, also in a trial', () => {
   const db = store();
   for (let i = 0; i < 11_000; i++) db.set('k').add(`${i}`);
-  db.replica.checkRoomFor = () => {
+  db.host.memory.checkRoomFor = () => {
     throw new MerganserError('OUT_OF_MEMORY', 'full');
   };
   for (const isDryRun of [false, true])
@@ -362,7 +362,7 @@ const LARGE_LOG = {
 function* failingReplacement(db: Engine): Steps<void> {
   const keys = db.importKeys(true, false);
   yield* keys.add({ ...LARGE_LOG, more: true });
-  db.replica.maxCellBytes = 50_000;
+  db.host.maxCellBytes = 50_000;
   yield* keys.add({ ...LARGE_LOG, value: [] });
 }
 
@@ -395,7 +395,7 @@ it.each<[string, (db: Engine, text: string) => void]>([
   const [all, copy] = [store('all'), store('copy')];
   for (const name of 'abc') {
     const db = store(name);
-    db.replica.maxCellBytes = copy.replica.maxCellBytes = 10_000;
+    db.host.maxCellBytes = copy.host.maxCellBytes = 10_000;
     expect(() => {
       for (let i = 0; i < 20; i++) add(db, `${name.repeat(1000)}${i}`);
     }).toThrow(TOO_LARGE);
@@ -413,18 +413,18 @@ it('a doc returns after a failed replacement although there is no memory to buil
   replicate(other, db);
   db.expire('k', 5000);
   const before = await exported(db);
-  db.replica.checkRoomForCommand = db.replica.checkLastRoomForCommand = () => {
+  db.host.memory.checkRoomForCommand = db.host.memory.checkLastRoomForCommand = () => {
     throw new MerganserError('OUT_OF_MEMORY', 'full');
   };
   expect(() => finish(failingReplacement(db))).toThrow(TOO_LARGE);
-  db.replica.checkRoomForCommand = () => undefined;
+  db.host.memory.checkRoomForCommand = () => undefined;
   replicate(db, other);
   expect([(await exported(db)) === before, (await exported(other)) === before]).toEqual([true, true]);
 });
 
 it('a log that is too large is refused before it replaces a key, so the writes of others stay', () => {
   const db = withLargeSet();
-  db.replica.maxCellBytes = 50_000;
+  db.host.maxCellBytes = 50_000;
   let writes = 0;
   expect(() => {
     for (const _ of db.importKeys(true, false).add(LARGE_LOG))
@@ -454,7 +454,7 @@ it.each(['between its parts', 'after its last part', 'during its removal'])(
     writeAt('during its removal');
     finish(removal);
     expect(db.map('k').get('1100')).toBe('of a client');
-    expect([db.replica.keysInImport.size, db.replica.changes.onChange]).toEqual([0, undefined]);
+    expect([db.keysInImport.size, db.replica.changes.onChange]).toEqual([0, undefined]);
   },
 );
 
@@ -878,7 +878,7 @@ it.each([new MerganserError('OUT_OF_MEMORY', 'the heap is full'), new RangeError
   async (error) => {
     const db = store();
     db.doc('k').transact((page) => page.getText('t').insert(0, 'secret'.repeat(20_000)));
-    db.replica.checkRoomForCommand = () => {
+    db.host.memory.checkRoomForCommand = () => {
       throw error;
     };
     await expect(exported(db)).rejects.toThrow(error.message);

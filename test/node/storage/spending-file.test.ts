@@ -78,7 +78,7 @@ class Bank {
     });
     atTheEnd(() => file.close(false));
     await file.load();
-    store.replica.spendingRecord = file;
+    store.rights.evidence.spendingRecord = file;
     store.rights.assignInitialRights();
     lab.link(this.us, this.eu);
     lab.run(500);

@@ -11,7 +11,7 @@ import { store } from '../a-store.js';
 function withDisk(): { db: Engine; file: MemoryFile; spill: () => void } {
   const [db, file] = [store(), new MemoryFile()];
   const { slots } = db.replica;
-  db.replica.useDisk(new SpilledBytes(file));
+  db.useDisk(new SpilledBytes(file));
   const spill = (): void => {
     slots.arena.excessBytes = Number.MAX_SAFE_INTEGER;
     while (slots.arena.excessBytes > 0) slots.compact();

@@ -43,7 +43,7 @@ it.each(Object.entries(WRITES))('without memory, a write is refused and leaves n
 
 it.each(Object.entries(WRITES))('without memory, existing data can be removed: %s', (_, [write, remove]) => {
   const store = aStore();
-  store.replica.cluster = { ...store.replica.cluster, ensureBackedUp: () => true, knowsAllNodes: () => true };
+  store.host.cluster = { ...store.replica.cluster, ensureBackedUp: () => true, knowsAllNodes: () => true };
   write(store);
   store.admitWrites = refuse;
   remove(store);

@@ -29,7 +29,7 @@ function afterCut() {
   write(a, 2);
   a.store.set('tags').delete('old');
   lab.wait(5000);
-  b.store.replica.spools = spools;
+  b.store.host.spools = spools;
   const received = { [CHUNK]: 0, [COMMIT]: 0 };
   lab.onMessage = (to, [kind]) => void (to === b && (kind === CHUNK || kind === COMMIT) && received[kind]++);
   lab.link(a, b);

@@ -15,7 +15,7 @@ it('a message that cannot be used leaves no values on disk', () => {
   const [a, b] = [store('a'), store('b')];
   const disk = new SpilledBytes(new MemoryFile());
   disk.isMemoryShort = true;
-  b.replica.useDisk(disk);
+  b.useDisk(disk);
   for (let i = 0; i < 10; i++) a.register(`r${i}`).set('x'.repeat(1000));
   const w = new Writer();
   const encoder = new CellEncoder(a.replica, w, new CellBitSet());

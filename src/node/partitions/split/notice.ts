@@ -39,7 +39,8 @@ export class SplitNotice {
 
   /** Resolves once all members have the notice, the split is complete, or the node has stopped. */
   async deliver(host: NodeParts): Promise<void> {
-    const { node, incarnation, spendingRecord } = host.engine.replica;
+    const { node, incarnation } = host.engine.replica;
+    const { spendingRecord } = host.engine.rights.evidence;
     // This log tells later processes that their folder is not from before the notice.
     spendingRecord?.begin();
     const notice = { node, incarnation, previous: this.#previous };

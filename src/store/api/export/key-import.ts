@@ -82,7 +82,7 @@ export class KeyImport {
   constructor(store: StoreWithSteps, access: Access, replaces: boolean, isDryRun: boolean) {
     this.#store = store;
     this.#access = access;
-    this.#keysInImport = access.replica.keysInImport;
+    this.#keysInImport = access.guard.keysInImport;
     this.#mayReplace = replaces;
     this.#isDryRun = isDryRun;
   }
@@ -184,7 +184,7 @@ export class KeyImport {
     // The old key may have expired while the objects arrived.
     if (!this.#isDryRun) yield* this.#store.removeBeforeCreation([key]) ?? [];
     yield* waitForOtherImports(this.#access, key);
-    const { cells, containers, checkRoomFor } = this.#access.replica;
+    const { cells, containers, host } = this.#access.replica;
     let changes = 0;
     for (const cell of cells.cellsOfKey(key)) changes += containers.live(cell);
     for (const { type, value } of objects) changes += dataTypeOf(type).format?.elements?.parse(value).length ?? 1;
@@ -192,7 +192,7 @@ export class KeyImport {
       const cause = `${describeValue(key)} and its replacement have more than ${MAX_REPLACED_ELEMENTS} elements`;
       throw new MerganserError('VALUE_TOO_LARGE', `${cause}; delete the key first`);
     }
-    if (changes > MAX_TRANSACTION_CHANGES) checkRoomFor(changes * UNDO_BYTES);
+    if (changes > MAX_TRANSACTION_CHANGES) host.memory.checkRoomFor(changes * UNDO_BYTES);
     if (!this.#isDryRun) writeWholeKey(this.#store, this.#access, key, objects);
   }
 

@@ -44,7 +44,7 @@ const FNV_PRIME = 0x01000193;
  */
 export function makeRoomForJson(replica: Replica, text: string): void {
   const bytes = text.length > SHORT_CHARACTERS ? parsedBytesOf(text) : 0;
-  if (bytes > UNCHECKED_BYTES) replica.makeRoomFor(COPIES * bytes);
+  if (bytes > UNCHECKED_BYTES) replica.host.memory.makeRoomFor(COPIES * bytes);
 }
 
 /** Estimates the memory of the parsed text, in bytes. The text need not be valid JSON. */

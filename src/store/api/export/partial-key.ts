@@ -18,7 +18,7 @@ export interface StoreWithSteps extends WatchedStore {
 
 /** Waits until no other import is writing the key. */
 export function* waitForOtherImports(access: Access, key: string): Steps<void> {
-  while (access.replica.keysInImport.has(key)) yield LATER;
+  while (access.guard.keysInImport.has(key)) yield LATER;
 }
 
 /** Marks a key as incomplete, if it exists, has elements, and still has the type that the import gave it. */

@@ -36,8 +36,11 @@ export class DeletedCounters {
   /** The tombstones that have a record, with its generation. */
   readonly #replaced = new Map<number, number>();
   #hasRecords = false;
+  readonly #toRebalance: Set<number>;
 
-  constructor(replica: Replica, writer: CellWriter) {
+  /** @param toRebalance the queue of rights.ts */
+  constructor(replica: Replica, writer: CellWriter, toRebalance: Set<number>) {
+    this.#toRebalance = toRebalance;
     this.#replica = replica;
     this.#writer = writer;
     const { cells, ghosts, merger, slots } = replica;
@@ -113,7 +116,7 @@ export class DeletedCounters {
       beforeImages.save(cell);
       cells.setHead(cell, skipToGeneration(slots, cells.head(cell), recorded));
       changes.touch(cell);
-      replica.countersToRebalance.add(cell);
+      this.#toRebalance.add(cell);
     }
     if (!this.isTombstone(cell)) return;
     this.#replaced.set(cell, recorded);

@@ -21,6 +21,7 @@ import { isOnlyNode } from '../../replica/cluster-view.js';
 import type { Replica } from '../../replica/replica.js';
 import { hasCompleteLog } from './complete-logs.js';
 import type { Use } from './spending-record.js';
+import { evidenceOf } from './evidence.js';
 
 export interface LostUses {
   readonly total: number;
@@ -40,13 +41,14 @@ export function lostUsesOf(replica: Replica, cell: number, actor: number, side: 
   if (since !== undefined && hasCompleteLog(replica, node, since)) return { total: 0, overdrawn: 0 };
   if (node !== replica.node) return { total: UNKNOWN, overdrawn: 0 };
   const { isDurableOnly } = rowOf(replica.slots, cells.head(cell), actor);
-  if (isDurableOnly && since !== undefined && since >= replica.witnessedSince) return { total: 0, overdrawn: 0 };
+  if (isDurableOnly && since !== undefined && since >= evidenceOf(replica).witnessedSince)
+    return { total: 0, overdrawn: 0 };
   return lostUsesSince(replica, cells.name(cell), cells.head(cell), side, since);
 }
 
 /** The lost uses of a counter by the incarnation `since` and later ones. */
 export function lostUsesSince(replica: Replica, key: string, head: number, side: Side, since = 0): LostUses {
-  const earlier = replica.spendingRecord?.earlier;
+  const earlier = evidenceOf(replica).spendingRecord?.earlier;
   let total = earlier?.has(since) === true ? 0 : UNKNOWN;
   let overdrawn = 0;
   for (const [incarnation, log] of earlier ?? []) {
@@ -72,11 +74,13 @@ export function areReservesIntact(replica: Replica, cell: number, actor: number)
 
 /** The earlier processes of this node since whose start no use was lost. */
 export function intactProcesses(replica: Replica): number[] {
-  return [...(replica.spendingRecord?.earlier.keys() ?? [])].filter((one) => hasLostNoUse(replica, one, () => true));
+  return [...(evidenceOf(replica).spendingRecord?.earlier.keys() ?? [])].filter((one) =>
+    hasLostNoUse(replica, one, () => true),
+  );
 }
 
 function hasLostNoUse(replica: Replica, since: number, counts: (use: Use) => boolean): boolean {
-  const earlier = replica.spendingRecord?.earlier;
+  const earlier = evidenceOf(replica).spendingRecord?.earlier;
   if (earlier?.has(since) !== true) return false;
   return [...earlier].every(([incarnation, log]) => {
     const surviving = lastSurvivingDot(replica, incarnation);
@@ -102,7 +106,9 @@ export function lastSurvivingDot({ actors, node, vv }: Replica, incarnation: num
 }
 
 /** Whether a write of this node would survive its crash. Asks for a sync of the disk if that is missing. */
-export function ensureBackedUp({ cluster, spendingRecord }: Replica, dot: number): boolean {
+export function ensureBackedUp(replica: Replica, dot: number): boolean {
+  const { cluster } = replica;
+  const { spendingRecord } = evidenceOf(replica);
   return spendingRecord !== undefined && isOnlyNode(cluster)
     ? spendingRecord.ensureSaved(dot)
     : cluster.ensureBackedUp(dot);

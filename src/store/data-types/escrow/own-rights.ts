@@ -29,9 +29,11 @@ import { ensureBackedUp, hashOfKey, lostUsesSince } from './doubt.js';
 import type { FormerMembers } from './former-members.js';
 import { unusedRightsOf } from './giving.js';
 import { assert } from '../../../base/assert.js';
+import { type Evidence, evidenceOf } from './evidence.js';
 
 export class OwnRights {
   readonly #replica: Replica;
+  readonly #evidence: Evidence;
   readonly #previousActors: PreviousActors;
   readonly #initialRights: InitialRights;
   readonly #formerMembers: FormerMembers;
@@ -44,6 +46,7 @@ export class OwnRights {
   ) {
     this.#formerMembers = formerMembers;
     this.#replica = replica;
+    this.#evidence = evidenceOf(replica);
     this.#previousActors = previousActors;
     this.#initialRights = initialRights;
   }
@@ -65,7 +68,8 @@ export class OwnRights {
 
   /** Must be called before the write that spends `n` rights. Errors: DISK_FAILED, INSUFFICIENT_RIGHTS. */
   recordSpending(key: string, head: number, side: Side, n: number): void {
-    const { slots, self, spendingRecord, vv } = this.#replica;
+    const { slots, self, vv } = this.#replica;
+    const { spendingRecord } = this.#evidence;
     const limits = publishedLimits(slots, head);
     if (spendingRecord === undefined) return;
     assert(limits !== undefined, 'rights are spent under a published limit');

@@ -22,6 +22,7 @@ import type { Replica } from '../../replica/replica.js';
 import { areReservesIntact } from './doubt.js';
 import { assert } from '../../../base/assert.js';
 import { RESERVED, reservedKey } from '../../replica/reserved-names.js';
+import { evidenceOf } from './evidence.js';
 
 /** The name of the register. */
 export const INITIAL_RIGHTS: string = reservedKey(RESERVED.initialRights);
@@ -121,7 +122,7 @@ export function writeOwnerships(replica: Replica, writer: CellWriter, states: re
   const { cells, slots, self, clock } = replica;
   const cell = replica.findOrCreate(register.tag, cells.encode(INITIAL_RIGHTS, NO_PARENT), NO_PARENT);
   const value = toStorable([...entriesByState.values()]);
-  replica.spendingRecord?.begin();
+  evidenceOf(replica).spendingRecord?.begin();
   writer.mutate(cell, (head, dot) => assign(slots, head, self, dot, clock.next(), value));
 }
 

@@ -18,6 +18,7 @@ import type { Replica } from '../../replica/replica.js';
 import type { EvictedNodes } from '../../writes/forgetting/evicted-nodes.js';
 import type { SplitNotices } from './split-notices.js';
 import { consultWitnesses } from './witnesses.js';
+import { evidenceOf } from './evidence.js';
 
 /** Minimum interval between two checks whether the writes are final. */
 const CHECK_MS = 50;
@@ -90,7 +91,7 @@ export class PreviousActors {
   claimLimits(): boolean {
     if (!this.isPending || this.hasGivenNotice) return false;
     const hadLimits = this.#limitsLeftBy !== undefined;
-    this.#limitsLeftBy ??= this.#replica.spendingRecord?.claimLimits();
+    this.#limitsLeftBy ??= evidenceOf(this.#replica).spendingRecord?.claimLimits();
     if (this.#limitsLeftBy === undefined) return false;
     this.hasGivenNotice = this.notices.allows(this.#limitsLeftBy);
     return !hadLimits || this.hasGivenNotice;

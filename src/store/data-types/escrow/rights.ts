@@ -7,11 +7,11 @@
  * Requests and gifts of rights are not messages: each node writes them into its own row of the counter, and replication
  * carries the rows. rebalancer.ts shows the rows before and after a gift.
  *
- * Each step of the driver calls `run`, which works through a queue of counters (`replica.countersToRebalance`). A
+ * Each step of the driver calls `run`, which works through a queue of counters (`#queue`). A
  * counter enters the queue when:
  *
  *   an operation here spends or lacks rights   `noteSpent`, `noteRefused`
- *   a write of another node changes it         frames/frame-merger.ts adds it
+ *   a write of another node changes it         `replica.onMerge`
  *   this node has gained rights                `#queueCountersWithNewRights`
  *   its next check is due                      `#queueDueCounters`
  *
@@ -39,7 +39,6 @@ import { hasFreeParts } from '../../../crdt/bounded/bounded-rights.js';
 import { generationOf } from '../../../crdt/bounded/bounded-state.js';
 import type { Bounds, Side } from '../../../crdt/bounded/escrow.js';
 import { ALL_PARTS, hasPart, NO_PARTS, type PartSet } from '../../../crdt/bounded/escrow-parts.js';
-import type { CellWriter } from '../../writes/cell-writer.js';
 import { startOrEvict } from '../../replica/cluster-view.js';
 import type { Replica } from '../../replica/replica.js';
 import { AbsentHolders } from './absent-holders.js';
@@ -54,12 +53,13 @@ import { MAX_CHECK_MS } from './rights-policy.js';
 import { FrozenCounters } from './frozen-counters.js';
 import { FormerMembers } from './former-members.js';
 import { Standby } from './standby.js';
-import type { VersionGate } from '../../writes/version-gate.js';
-import { EvictedNodes } from '../../writes/forgetting/evicted-nodes.js';
+import type { EvictedNodes } from '../../writes/forgetting/evicted-nodes.js';
 import { publishCompleteLogs } from './complete-logs.js';
 import { intactProcesses } from './doubt.js';
 import { SplitNotices } from './split-notices.js';
 import { WitnessRecord } from './witnesses.js';
+import type { Access } from '../../writes/access.js';
+import { type Evidence, evidenceOf } from './evidence.js';
 
 /** Maximum number of counters per step: some milliseconds of work. */
 const COUNTERS_PER_STEP = 500;
@@ -93,6 +93,7 @@ export class Rights {
   /** How many rights this node can spend, and has lost. */
   readonly own: OwnRights;
   readonly deleted: DeletedCounters;
+  readonly evidence: Evidence;
   readonly frozen: FrozenCounters = new FrozenCounters();
   /** The rights that former members still have, whoever their heir is. */
   readonly #leftBehind = new FrozenCounters();
@@ -108,7 +109,7 @@ export class Rights {
   #membersCheckedAt = Number.NEGATIVE_INFINITY;
   #cutOffSince = Number.POSITIVE_INFINITY;
   readonly #replica: Replica;
-  readonly #writer: CellWriter & { readonly gate: VersionGate };
+  readonly #writer: Access;
   /**
    * Rights belong to an *actor*, the identity under which a node writes. This decides when a restarted node may take
    * over the rights of its earlier actors.
@@ -118,7 +119,8 @@ export class Rights {
   readonly #initialRights: InitialRights;
   readonly #rebalancer: Rebalancer;
   readonly #handover: Handover;
-  readonly #notifyWatchers: (cell: number) => void;
+  /** The cells of the counters whose rights are rebalanced in the next step. */
+  readonly #queue = new Set<number>();
   /** By cell. */
   readonly #unsettled = new Map<number, UnsettledCounter>();
   /** The time of the last call of `run`. The store has no monotonic clock, so handles use this time too. */
@@ -132,16 +134,13 @@ export class Rights {
   /** When an operation was last refused because of a joining member. */
   #refusedForJoinAt = Number.NEGATIVE_INFINITY;
 
-  constructor(
-    replica: Replica,
-    writer: CellWriter & { readonly gate: VersionGate },
-    notifyWatchers: (cell: number) => void,
-  ) {
-    this.#notifyWatchers = notifyWatchers;
+  constructor(writer: Access) {
+    const { replica } = writer;
+    this.evidence = evidenceOf(replica);
     this.#replica = replica;
     this.#writer = writer;
     this.#lastActor = replica.self;
-    this.evicted = new EvictedNodes(replica, writer);
+    this.evicted = writer.evicted;
     this.splitNotices = new SplitNotices(replica, writer);
     this.#previousActors = new PreviousActors(replica, this.evicted, this.splitNotices);
     this.#formerMembers = new FormerMembers(replica, this.evicted, this.splitNotices);
@@ -157,9 +156,12 @@ export class Rights {
       this.#formerMembers,
       this.standby,
     );
-    this.deleted = new DeletedCounters(replica, writer);
+    this.deleted = new DeletedCounters(replica, writer, this.#queue);
     this.#handover = new Handover(replica, writer, this.#previousActors);
     this.own = new OwnRights(replica, this.#previousActors, this.#initialRights, this.#formerMembers);
+    replica.onMerge.add(bounded.tag, (cell, hasNewDots) => {
+      if (hasNewDots) this.#queue.add(cell);
+    });
     // Forget the counters whose cells are garbage-collected.
     replica.onDrop.add((dropped) => {
       for (const cell of dropped) {
@@ -168,9 +170,14 @@ export class Rights {
         this.frozen.set(cell, 0);
         this.#leftBehind.set(cell, 0);
         this.absentHolders.forget(cell);
-        replica.countersToRebalance.delete(cell);
+        this.#queue.delete(cell);
       }
     });
+  }
+
+  /** Whether the next step has counters to rebalance. */
+  get hasQueuedCounters(): boolean {
+    return this.#queue.size > 0;
   }
 
   // For handles. A counter is identified by the number of its cell.
@@ -241,7 +248,7 @@ export class Rights {
 
   /** Rebalances a counter in the next step. */
   rebalanceSoon(cell: number): void {
-    this.#replica.countersToRebalance.add(cell);
+    this.#queue.add(cell);
   }
 
   // The background work.
@@ -284,8 +291,8 @@ export class Rights {
 
   /** Has all counters examined when regions or heirs have changed. */
   #checkMembers(): void {
-    const { cluster, countersToRebalance } = this.#replica;
-    this.#hasCounters ||= countersToRebalance.size > 0;
+    const { cluster } = this.#replica;
+    this.#hasCounters ||= this.#queue.size > 0;
     if (!this.#hasCounters || this.#now - this.#membersCheckedAt < MEMBERS_CHECK_MS) return;
     this.#membersCheckedAt = this.#now;
     this.#cutOffSince = cluster.isCutOff() ? Math.min(this.#cutOffSince, this.#now) : Number.POSITIVE_INFINITY;
@@ -324,7 +331,7 @@ export class Rights {
   }
 
   #rebalanceQueuedCounters(): void {
-    const queue = this.#replica.countersToRebalance;
+    const queue = this.#queue;
     let count = 0;
     for (const cell of queue) {
       if (++count > COUNTERS_PER_STEP) return;
@@ -352,7 +359,7 @@ export class Rights {
     this.#witnessRecord.isNeeded ||= isDurableOnly(this.#replica.slots, head);
     const isLimitPending = publishedLimits(this.#replica.slots, head)?.areBackedUp === false;
     // The backup of a limit raises `available`.
-    if (counter.isLimitPending && !isLimitPending) this.#notifyWatchers(cell);
+    if (counter.isLimitPending && !isLimitPending) this.#writer.reportToWatchers(cell);
     counter.isLimitPending = isLimitPending;
     this.frozen.set(cell, this.own.lost(head, 'down') + this.own.lost(head, 'up'));
     this.absentHolders.examine(cell);
@@ -418,10 +425,9 @@ export class Rights {
   /** Returns a test of whether `frozen` reflects the members as they are now. */
   trackExamination(): () => boolean {
     this.#membersCheckedAt = Number.NEGATIVE_INFINITY;
-    const { countersToRebalance } = this.#replica;
     return () => {
       if (this.#writer.isFenced) return true;
-      if (countersToRebalance.size > 0 || this.#nextCellToScan !== undefined) return false;
+      if (this.#queue.size > 0 || this.#nextCellToScan !== undefined) return false;
       return !this.#hasCounters || this.#membersCheckedAt > Number.NEGATIVE_INFINITY;
     };
   }
@@ -438,7 +444,8 @@ export class Rights {
   prepareForStop(): void {
     if (this.#writer.isFenced) return;
     this.#initialRights.handOver();
-    const { actors, cluster, spendingRecord } = this.#replica;
+    const { actors, cluster } = this.#replica;
+    const { spendingRecord } = this.evidence;
     if (spendingRecord !== undefined && cluster.isCutOff() && this.#now - this.#cutOffSince >= OUTAGE_MS) {
       this.#handover.keepSafeLimits();
       spendingRecord.leaveLimits();

@@ -43,6 +43,7 @@ import { assert } from '../../../base/assert.js';
 import type { EvictedReserves } from './evicted-reserves.js';
 import type { PreviousActors } from './previous-actors.js';
 import { limitOfNotice, type SplitNotices } from './split-notices.js';
+import { evidenceOf } from './evidence.js';
 
 export class RowChange {
   readonly #replica: Replica;
@@ -275,7 +276,7 @@ export class RowChange {
     const row = this.#row;
     // Rows are immutable, so the same object means that nothing has changed.
     if (row === rowOf(slots, this.head, self)) return false;
-    this.#replica.spendingRecord?.begin();
+    evidenceOf(this.#replica).spendingRecord?.begin();
     writer.mutate(this.#cell, (head, dot) =>
       updateRow(slots, head, self, dot, this.#bounds, () => row, this.#firstLimits, this.#carried),
     );

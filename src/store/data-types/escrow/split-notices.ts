@@ -14,6 +14,7 @@ import type { CellWriter } from '../../writes/cell-writer.js';
 import { hasCompleteLog } from './complete-logs.js';
 import { lastWriterIn } from './doubt.js';
 import { readReserved, writeReserved } from '../../writes/reserved-values.js';
+import { evidenceOf } from './evidence.js';
 
 export function limitOfNotice(unspent: number): number {
   return Math.floor(unspent / 2);
@@ -65,10 +66,11 @@ export class SplitNotices {
 
   /** Whether the folder has the logs of this node's later notices. A snapshot from before a split lacks them. */
   areLoggedAfter(incarnation: number): boolean {
-    const { node, spendingRecord } = this.#replica;
+    const { node } = this.#replica;
+    const { spendingRecord } = evidenceOf(this.#replica);
     const newest = Math.max(0, ...(spendingRecord?.earlier.keys() ?? []));
     // A newer log alone could be from a process that has started on the snapshot.
-    const ofHost = this.host?.replica.spendingRecord?.earlier;
+    const ofHost = this.host && evidenceOf(this.host.replica).spendingRecord?.earlier;
     return this.after(node, incarnation).every((one) => {
       const log = ofHost?.get(one);
       // A process can end between its notice and the start of its copies. Unless the machine has rebooted since, as it
@@ -80,7 +82,7 @@ export class SplitNotices {
   /** Whether the notice of this process lets it spend the rights of an earlier one. */
   allows(incarnation: number): boolean {
     // An heir applies a notice only to the rows that it has.
-    if (this.#replica.spendingRecord?.earlier.get(incarnation)?.isStopBackedUp !== true) return false;
+    if (evidenceOf(this.#replica).spendingRecord?.earlier.get(incarnation)?.isStopBackedUp !== true) return false;
     return this.host !== undefined && incarnation < this.host.replica.incarnation && this.host.isConfirmed();
   }
 

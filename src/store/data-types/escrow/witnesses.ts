@@ -28,13 +28,17 @@ import type { Replica } from '../../replica/replica.js';
 import { RESERVED, reservedKey } from '../../replica/reserved-names.js';
 import type { CellWriter } from '../../writes/cell-writer.js';
 import { readReserved, writeReserved } from '../../writes/reserved-values.js';
+import { evidenceOf } from './evidence.js';
 
 type StoredRecord = readonly [hash: number, since: number];
 
 /** Call it only while all members have answered with the present member table, and have no further writes of this node. */
 export function consultWitnesses(replica: Replica): void {
   if (replica.cluster.hasStrangers()) return;
-  replica.witnessedSince = Math.min(replica.witnessedSince, recordedSince(replica, replica.cluster.hashOfWitnesses()));
+  evidenceOf(replica).witnessedSince = Math.min(
+    evidenceOf(replica).witnessedSince,
+    recordedSince(replica, replica.cluster.hashOfWitnesses()),
+  );
 }
 
 export class WitnessRecord {
@@ -54,10 +58,10 @@ export class WitnessRecord {
     const replica = this.#replica;
     const hash = this.isNeeded && replica.cluster.isServing() ? replica.cluster.hashOfWitnesses() : undefined;
     if (hash === undefined || hash === this.#recordedHash) return;
-    const since = Math.min(replica.witnessedSince, replica.incarnation);
+    const since = Math.min(evidenceOf(replica).witnessedSince, replica.incarnation);
     if (recordedSince(replica, hash) > since) {
       writeReserved(replica, this.#writer, keyOf(replica), [hash, since] satisfies StoredRecord);
-      replica.spendingRecord?.ensureSaved(replica.vv.get(replica.self));
+      evidenceOf(replica).spendingRecord?.ensureSaved(replica.vv.get(replica.self));
     }
     this.#recordedHash = hash;
   }

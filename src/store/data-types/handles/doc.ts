@@ -15,7 +15,7 @@
  * A node serves requests with the methods named `…InSteps`. These are generators that pause at each `yield`, so that
  * other work can run; `yield LATER` waits for other work. The synchronous methods skip the pauses with `finish`.
  *
- * There are two size limits. MAX_DOC_BYTES limits the stored updates. `docMemory.limit` limits the Yjs document in
+ * There are two size limits. MAX_DOC_BYTES limits the stored updates. `DocMemory.limit` limits the Yjs document in
  * memory, which can be many times larger; only `applyInSteps` enforces that limit.
  */
 import { type NoOptions, refuseOptions } from '../../../base/known-options.js';
@@ -37,6 +37,7 @@ import { LiveDoc, type LocalChange } from '../yjs/live-doc.js';
 import type { DocumentFunction, NewUpdate } from '../yjs/yjs-document.js';
 import type { ExpiryOptions } from '../../../base/expiry-time.js';
 import { Handle } from './handle.js';
+import { DocBudgets } from '../yjs/doc-budgets.js';
 
 /**
  * Before an insertion, the memory of the document is multiplied by this factor for the comparison with the limit. A
@@ -63,11 +64,12 @@ export class Doc extends Handle {
       () => access.nextYjsClient(),
       // Throws if the node is running out of memory. The check exempts commands that report a small size, but hundreds
       // of small documents can grow at once. So report an infinite size, which forces the check.
-      () => access.replica.checkRoomForCommand(Number.POSITIVE_INFINITY),
+      () => access.replica.host.memory.checkRoomForCommand(Number.POSITIVE_INFINITY),
       // Yjs decodes a single value, such as an embedded object, in one call that no memory check can interrupt. A value
       // from an import or from a larger node can exceed the limit for documents, so make room for it first.
       (partBytes) => {
-        if (partBytes > access.replica.docMemory.limit) access.replica.makeRoomFor(DECODING_FACTOR * partBytes);
+        if (partBytes > access.replica.parts.of(DocBudgets).memory.limit)
+          access.replica.host.memory.makeRoomFor(DECODING_FACTOR * partBytes);
       },
     );
   }
@@ -123,7 +125,7 @@ export class Doc extends Handle {
   }
 
   /**
-   * Applies an update under `docMemory`, which provides the callback `reserve`. The callback throws VALUE_TOO_LARGE
+   * Applies an update under `DocMemory`, which provides the callback `reserve`. The callback throws VALUE_TOO_LARGE
    * once the size of the document plus all reserved bytes exceeds the limit.
    */
   #applyWithinLimit(update: Uint8Array): Steps<void> {
@@ -136,9 +138,9 @@ export class Doc extends Handle {
     // only after decoding. So assume that the whole update is repeated, and deduct its length as a credit.
     // Example: an update of 10 kB gets a credit of 10 kB. If only 3 kB are repeated, `#decodeAndApply` pays back 7 kB.
     const credit = Math.floor(Math.min(update.length, usedBytes));
-    return this.access.replica.docMemory.run(usedBytes - credit, (reserve) =>
-      this.#decodeAndApply(update, reserve, credit),
-    );
+    return this.access.replica.parts
+      .of(DocBudgets)
+      .memory.run(usedBytes - credit, (reserve) => this.#decodeAndApply(update, reserve, credit));
   }
 
   /**
@@ -153,7 +155,7 @@ export class Doc extends Handle {
     // A deletion that begins or ends inside an operation splits it, which takes memory. `limitBytes` caps that growth.
     const splits = yield* this.#liveDoc.countSplits(decoded);
     const marginBytes = (this.#liveDoc.operationCount + splits) * DELETION_MARGIN_BYTES;
-    const { limit } = this.access.replica.docMemory;
+    const { limit } = this.access.replica.parts.of(DocBudgets).memory;
     // The margin for deletions must never exceed the margin for insertions.
     const limitBytes = Math.max(limit - marginBytes, limit / GROWTH_MARGIN);
     // For a document that is over the limit already, its current size serves as the limit. Measure that size again,
@@ -212,8 +214,8 @@ export class Doc extends Handle {
 
   /** Runs `read`, but fails fast if the same kind of read has recently run out of memory several times. */
   *#withBackoff<T>(kind: 'build' | 'json', read: Steps<T>): Steps<T> {
-    const { slots, docBackoff } = this.access.replica;
-    return yield* docBackoff.run(`${kind} ${this.key}`, () => type.size(slots, this.head), read);
+    const { slots, parts } = this.access.replica;
+    return yield* parts.of(DocBudgets).backoff.run(`${kind} ${this.key}`, () => type.size(slots, this.head), read);
   }
 
   *#loadAndConvert(): Steps<Record<string, unknown>> {
@@ -227,7 +229,7 @@ export class Doc extends Handle {
     const contentBytes = Math.min(this.#liveDoc.usedBytes, type.size(replica.slots, this.head));
     // V8 joins a text in one allocation, with up to two bytes per character. A document that was written at a node with
     // a higher limit may be too large for that, so make room first.
-    if (contentBytes > replica.docMemory.limit) replica.makeRoomFor(2 * contentBytes);
+    if (contentBytes > replica.parts.of(DocBudgets).memory.limit) replica.host.memory.makeRoomFor(2 * contentBytes);
     return yield* this.#liveDoc.whileRoomIsLeft(docToJsonInSteps(this.#liveDoc.doc));
   }
 
@@ -312,11 +314,11 @@ export class Doc extends Handle {
   /** Waits for other work on the document, and then loads the new updates of the cell. */
   *#waitAndLoad(): Steps<void> {
     while (this.#liveDoc.isBusy) yield LATER;
-    // A build takes much memory, so it waits in the queue `docBuilds`. A transaction cannot wait, and skips the queue.
+    // A build takes much memory, so it waits in the queue `DocBuilds`. A transaction cannot wait, and skips the queue.
     const mustQueue = this.#liveDoc.isUnbuilt && !this.access.guard.isInTransaction;
     if (!mustQueue) return yield* this.#loadStoredUpdates();
-    const { slots, docBuilds } = this.access.replica;
-    yield* docBuilds.run(type.size(slots, this.head), this.#buildWhenIdle());
+    const { slots, parts } = this.access.replica;
+    yield* parts.of(DocBudgets).builds.run(type.size(slots, this.head), this.#buildWhenIdle());
   }
 
   /** The queued build. It checks `isBusy` again, because other work may have begun while it was waiting. */

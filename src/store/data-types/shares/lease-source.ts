@@ -1,4 +1,4 @@
-/** What a replica and its handles need of leases (leases.ts) and of the index of their members (leased-members.ts). */
+/** What a store needs of leases (leases.ts). The copy of a partition uses those of its node. */
 
 export interface LeaseStatus {
   readonly name: string;
@@ -35,13 +35,4 @@ export interface LeaseSource {
   listen(changed: (grant: string) => void): () => void;
   /** Tells for each grant the time up to which its renewals have arrived. All clocks have passed it. */
   settledTimes(): (grant: string) => number;
-}
-
-export interface LeaseIndex {
-  readonly leases: LeaseSource;
-  note(cell: number, head: number): void;
-  /** Whether a `leave` should write a leave mark. @param hasEndedSession whether it has found a join to end */
-  wantsLeaveMark(hasEndedSession: boolean): boolean;
-  refresh(): void;
-  close(): void;
 }

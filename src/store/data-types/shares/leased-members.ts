@@ -1,7 +1,7 @@
 /**
  * The index from the grants of leases (leases.ts) to the members of presences that belong to them. It hides and shows
  * these members without a write, and removes them once no renewal can arrive any more. Leave marks have grants that are
- * never valid, and so are removed in the same way.
+ * never valid, and so are removed in the same way. The copies of snapshots have no such index.
  *
  * Cost: two entries of maps per member. A lapse visits only the members of its lease.
  */
@@ -9,12 +9,13 @@ import { NO_SLOT } from '../../../crdt/memory/slots.js';
 import { grantsAt, removeLapsed } from '../../../crdt/shares/leased-sessions.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Access } from '../../writes/access.js';
-import type { LeaseIndex, LeaseSource } from './lease-source.js';
+import type { LeaseSource } from './lease-source.js';
 import { timeOfMarks } from '../../../crdt/shares/presence-names.js';
 import type { EvictedNodes } from '../../writes/forgetting/evicted-nodes.js';
 import type { Frontier } from '../../writes/forgetting/frontier.js';
 import { mayWriteInBackground } from '../../writes/background-writes.js';
 import { settledTimeOf } from './settled-times.js';
+import { presence } from '../../../crdt/shares/presence.js';
 
 const CHECK_MS = 1000;
 const EXAMINED_AT_ONCE = 500;
@@ -26,7 +27,7 @@ const MAX_LEAVE_MARKS = 50_000;
 const LEFT_WAIT_MS = 3_600_000;
 const NO_GRANTS: readonly string[] = [];
 
-export class LeasedMembers implements LeaseIndex {
+export class LeasedMembers {
   readonly leases: LeaseSource;
   /** Ends the calls of `leases`, which can outlive this store. */
   readonly close: () => void;
@@ -45,11 +46,12 @@ export class LeasedMembers implements LeaseIndex {
   #checkedAt = Number.NEGATIVE_INFINITY;
 
   constructor(replica: Replica, writer: Access, leases: LeaseSource) {
-    this.#evicted = writer.rights.evicted;
+    this.#evicted = writer.evicted;
     this.#frontier = writer.frontier;
     this.#replica = replica;
     this.#writer = writer;
     this.leases = leases;
+    replica.onChildChange.add(presence.tag, (cell) => this.#note(cell, replica.cells.head(cell)));
     this.close = leases.listen((grant) => {
       if (!this.#cellsByGrant.has(grant)) return;
       this.#changed.add(grant);
@@ -57,8 +59,8 @@ export class LeasedMembers implements LeaseIndex {
     });
   }
 
-  /** Must be called after each change of a member, before it is judged visible or hidden. */
-  note(cell: number, head: number): void {
+  /** Called after each change of a member, before it is judged visible or hidden. */
+  #note(cell: number, head: number): void {
     const before = this.#grantsByCell.get(cell) ?? NO_GRANTS;
     const grants = grantsAt(this.#replica.slots, head) ?? NO_GRANTS;
     this.#leaveMarks += Number(grants.some(isOfMarks)) - Number(before.some(isOfMarks));
@@ -74,6 +76,7 @@ export class LeasedMembers implements LeaseIndex {
     for (const grant of before) if (!grants.includes(grant)) this.#forget(grant, cell);
   }
 
+  /** Whether a `leave` should write a leave mark. @param hasEndedSession whether it has found a join to end */
   wantsLeaveMark(hasEndedSession: boolean): boolean {
     const { cluster } = this.#replica;
     // A lease may have begun on the other side of a cut.
@@ -82,12 +85,12 @@ export class LeasedMembers implements LeaseIndex {
     const keptUpTo = this.#frontier.keptUpTo('marks');
     // The marks that stay for a server that was given up leave the usual room for the members.
     const room = (hasEndedSession ? 1 / 2 : 1) + (Number.isFinite(keptUpTo) ? 1 : 0);
-    if (this.#shareOfMarks >= room) return false;
+    if (this.#fullnessOfMarks >= room) return false;
     const isAnyAwaited = cluster.otherRuns().length > 0 || keptUpTo === Number.POSITIVE_INFINITY;
     return isAnyAwaited || (!hasEndedSession && this.#haveOthersLeft());
   }
 
-  get #shareOfMarks(): number {
+  get #fullnessOfMarks(): number {
     return (this.#leaveMarks * (this.#replica.scope?.count ?? 1)) / MAX_LEAVE_MARKS;
   }
 
@@ -130,7 +133,7 @@ export class LeasedMembers implements LeaseIndex {
   }
 
   *#removeLapsed(): Generator<void, void> {
-    if (this.#shareOfMarks >= 1 / 2) this.#frontier.giveUp('marks');
+    if (this.#fullnessOfMarks >= 1 / 2) this.#frontier.giveUp('marks');
     const [settledFor, keptUpTo] = [this.leases.settledTimes(), this.#frontier.keptUpTo('marks')];
     const waitMs = this.#haveOthersLeft() ? LEFT_WAIT_MS : 0;
     // With partitions, joins and renewals arrive in different stores.

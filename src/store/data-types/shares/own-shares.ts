@@ -4,13 +4,15 @@ import * as presence from '../../../crdt/shares/presence.js';
 import { INTERNAL } from '../../replica/cells/cells.js';
 import { CLIENT_PREFIX } from '../../../crdt/shares/presence-names.js';
 import type { Replica } from '../../replica/replica.js';
+import { SessionShares } from './session-shares.js';
 
 type OwnShare =
   | { readonly key: string; readonly amount: number }
   | { readonly key: string; readonly member: string; readonly meta: unknown; readonly session: string };
 
 export function ownShares(replica: Replica): OwnShare[] {
-  const { cells, slots, self, sessionShares } = replica;
+  const { cells, slots, self } = replica;
+  const sessionShares = replica.parts.of(SessionShares).byKey;
   const found: OwnShare[] = [];
   cells.forEach((cell) => {
     const isGauge = cells.tag(cell) === gauge.gauge.tag;

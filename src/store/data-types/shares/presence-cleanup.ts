@@ -19,6 +19,7 @@ import { CHILD } from '../../replica/cells/cells.js';
 import type { CellWriter } from '../../writes/cell-writer.js';
 import type { Replica } from '../../replica/replica.js';
 import { mayWriteInBackground } from '../../writes/background-writes.js';
+import { PresenceIndex } from './presence-index.js';
 
 /** The interval between checks whether a round is needed. */
 const CHECK_MS = 200;
@@ -48,9 +49,9 @@ export class PresenceCleanup {
 
   /** Starts a round if one is due, and runs a part of it. @param now milliseconds of a monotonic clock */
   run(now: number): void {
-    // `presenceSeenAt` is used only for its keys: the cells of all presence keys.
-    const { presenceSeenAt } = this.#replica;
-    if (presenceSeenAt.size === 0 || !mayWriteInBackground(this.#replica, this.#writer, 'always')) return;
+    // `seenAt` is used only for its keys: the cells of all presence keys.
+    const { seenAt } = this.#replica.parts.of(PresenceIndex);
+    if (seenAt.size === 0 || !mayWriteInBackground(this.#replica, this.#writer, 'always')) return;
     if (this.#due.size === 0) {
       if (now - this.#checkedAt < CHECK_MS) return;
       this.#checkedAt = now;
@@ -61,14 +62,14 @@ export class PresenceCleanup {
 
   /** Fills `#due` with the actors that this node must clean up: their ended dots go beyond `#cleanedUpTo`. */
   #startRound(): void {
-    const { actors, presenceSeenAt, cluster } = this.#replica;
+    const { actors, parts, cluster } = this.#replica;
     for (let actor = 0; actor < actors.size; actor++) {
       if (actors.nodes.lingers(actors.get(actor).node)) continue;
       const last = this.#lastEndedDot(actor);
       if (last > (this.#cleanedUpTo.get(actor) ?? 0) && cluster.isSelfOrHeirOf(actors.get(actor).node))
         this.#due.set(actor, last);
     }
-    if (this.#due.size > 0) this.#keys = [...presenceSeenAt.keys()];
+    if (this.#due.size > 0) this.#keys = [...parts.of(PresenceIndex).seenAt.keys()];
   }
 
   /** The last dot here that belongs to an ended incarnation of the actor. */

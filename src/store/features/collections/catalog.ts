@@ -157,11 +157,11 @@ export class Catalog {
     this.#memoryGuards = [
       new IndexMemoryGuard(
         ({ heapBytes }) => heapBytes,
-        () => replica.isHeapExhausted(),
+        () => replica.host.memory.isHeapExhausted(),
       ),
       new IndexMemoryGuard(
         ({ heapBytes, bytes }) => heapBytes + bytes,
-        (grownBytes) => replica.exhaustsProcess(grownBytes),
+        (grownBytes) => replica.host.memory.exhaustsProcess(grownBytes),
       ),
     ];
     replica.onReservedChange.add((cell) => this.#noteReserved(cell));
@@ -543,7 +543,7 @@ export class Catalog {
     const maxCells = Math.min(CELLS_PER_STEP, FIRST_CELLS_PER_STEP + Math.floor(this.#nextCell * STEP_GROWTH));
     const hasMoreChanges = this.#examineChanges(maxChangedCells ?? maxCells);
     // The guards must also run once memory is no longer full, to reset the size from which they measure growth.
-    const hasRecovered = this.#memoryGuards.some(({ wasFull }) => wasFull) && !replica.isMemoryFull();
+    const hasRecovered = this.#memoryGuards.some(({ wasFull }) => wasFull) && !replica.host.memory.isMemoryFull();
     if (hasMoreChanges || hasRecovered) this.#dropIndexesIfFull();
     this.#scanCells(maxCells);
     if (hasMoreChanges || this.#isScanning || this.isIndexingArrays) replica.changes.requestStep();
@@ -613,7 +613,7 @@ export class Catalog {
 
   /** Drops indexes that are about to exhaust the memory. They are built again when the policy changes. */
   #dropIndexesIfFull(): void {
-    const isFull = this.#access.replica.isMemoryFull();
+    const isFull = this.#access.replica.host.memory.isMemoryFull();
     for (const guard of this.#memoryGuards) {
       const dropped = guard.check(this.#collections, isFull);
       if (dropped.length === 0) continue;
@@ -682,7 +682,7 @@ export class Catalog {
   }
 
   #mayGetIndexes({ size }: ListedCollection): boolean {
-    return size > MAX_SMALL_COLLECTION || !this.#access.replica.isMemoryFull();
+    return size > MAX_SMALL_COLLECTION || !this.#access.replica.host.memory.isMemoryFull();
   }
 
   /** Begins to build the indexes for which there was no memory, if there is now. */
@@ -916,14 +916,7 @@ export class Catalog {
   }
 }
 
-const CATALOGS = new WeakMap<Access, Catalog>();
-
 /** The catalog of a store. */
 export function catalogOf(access: Access): Catalog {
-  let catalog = CATALOGS.get(access);
-  if (catalog === undefined) {
-    catalog = new Catalog(access);
-    CATALOGS.set(access, catalog);
-  }
-  return catalog;
+  return access.parts.of(Catalog);
 }

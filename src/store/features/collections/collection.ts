@@ -83,6 +83,7 @@ import { checkWriteSize, isWide, readWide } from './wide-documents.js';
 import { TotalsHandle } from '../totals/totals-handle.js';
 import { addWithId } from '../../../base/write-id.js';
 import type { GroupKey, QueryTableOptions, QueryTotalsOptions, TotalsTable } from '../totals/totals-request.js';
+import { Rights } from '../../data-types/escrow/rights.js';
 
 /** A document with its id. */
 export interface Entry<T> {
@@ -353,7 +354,8 @@ export class Collection<T extends object = AnyDocument, Input = never> {
     const writer = utf8(`${node}@${incarnation}`);
     const suffix = (hashBytes(writer, 0, writer.length, ID_SEED) >>> 0).toString(RADIX);
     const id = newIdOf(clock.next(), suffix);
-    const atHome = (start: string): string => idInParts(this.#prefix, start, this.#access.rights.partsForNewIds);
+    const atHome = (start: string): string =>
+      idInParts(this.#prefix, start, this.#access.parts.of(Rights).partsForNewIds);
     return scope?.chooseId(this.#prefix, (n) => atHome(id + n.toString(RADIX))) ?? atHome(id);
   }
 

@@ -78,7 +78,7 @@ export class Documents {
   constructor(access: Access) {
     this.#access = access;
     this.#names = new FieldNames(access.replica.cells);
-    this.#cache = new DocumentCache(() => access.replica.documentCacheBytes);
+    this.#cache = new DocumentCache(() => access.replica.host.documentCacheBytes);
     // A change of any cell of a document removes the document from the cache.
     access.replica.changes.onMove = (cell) => {
       if (!this.#cache.isEmpty) this.#cache.delete(access.replica.keyCellOf(cell));

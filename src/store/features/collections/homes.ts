@@ -42,6 +42,7 @@ import { RESERVED, reservedKey } from '../../replica/reserved-names.js';
 import { partHash } from './key-parts.js';
 import { VainSearches } from './vain-searches.js';
 import { Waiters } from './waiters.js';
+import { Rights } from '../../data-types/escrow/rights.js';
 
 /** The names of the reserved registers: one for each document that was passed on, and one for each requesting node. */
 const HOME_PREFIX = reservedKey(RESERVED.home);
@@ -112,7 +113,7 @@ export class Homes {
     const home = this.#nextHomeOf(key);
     if (home !== undefined) return this.#isSelf(home);
     // The first home applies. `rights` tracks which parts this node owns.
-    return this.#access.rights.owns(partOf(key));
+    return this.#access.parts.of(Rights).owns(partOf(key));
   }
 
   /**

@@ -27,6 +27,7 @@ import type { Homes } from './homes.js';
 import type { CheckedQuery } from './query.js';
 import type { Waiter } from './waiters.js';
 import { isTooLargeToTake, tooLargeToTake } from './wide-documents.js';
+import { Rights } from '../../data-types/escrow/rights.js';
 
 /** A call of `take`. */
 export interface TakeCall {
@@ -254,7 +255,7 @@ function refusal(access: Access, collection: string, homes: ReadonlySet<string>)
   const { cluster } = access.replica;
   // Homes are first assigned when all members agree, so a member that is still joining can be the cause. In that case
   // this call records the problem and returns advice for the message; otherwise it returns undefined.
-  const joinAdvice = access.rights.noteWaitForJoin();
+  const joinAdvice = access.parts.of(Rights).noteWaitForJoin();
   // `homes` can name this node while its claim to be the home is not confirmed yet. Leave it out of the message.
   const nodes = [...homes].filter((node) => node !== '' && node !== access.replica.node);
   const unreachable = cluster.unreachable().filter((node) => nodes.includes(node));

@@ -27,10 +27,9 @@ type MovedMark = readonly [...Mark, actor: string, dot: number];
 
 const OWN = reservedKey(RESERVED.added);
 const MOVED = reservedKey(RESERVED.addedFromOthers);
-const MARKS = new WeakMap<Access, AddedMarks>();
 
 export function addedMarksOf(access: Access): AddedMarks {
-  return MARKS.get(access) ?? new AddedMarks(access);
+  return access.parts.of(AddedMarks);
 }
 
 class AddedMarks {
@@ -41,7 +40,6 @@ class AddedMarks {
 
   constructor(access: Access) {
     this.#access = access;
-    MARKS.set(access, this);
     const { cells, onReservedChange } = access.replica;
     const [own, moved] = [utf8(OWN), utf8(MOVED)];
     onReservedChange.add((cell) => {

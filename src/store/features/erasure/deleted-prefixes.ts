@@ -18,7 +18,7 @@ type Deletion = readonly [seen: string, areCopiesMarked: boolean];
 /** @param seen a session token from before the keys were listed */
 export function noteDeletedPrefix(access: Access, prefix: string, seen: string): void {
   // The record stays for ever, so a client that may only delete must not fill the memory with them.
-  if (!access.replica.isMemoryFull())
+  if (!access.replica.host.memory.isMemoryFull())
     recordOf(access, hashOfPrefix(prefix)).set([seen, access.gate.allows(MARKED_COPIES)]);
 }
 

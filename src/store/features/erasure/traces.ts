@@ -14,6 +14,7 @@ import { RESERVED, RESERVED_NAMES, reservedKey, rowOfReserved } from '../../repl
 import type { Access } from '../../writes/access.js';
 import type { WriteIds } from '../ids/write-ids.js';
 import { addedMarksOf } from './added-marks.js';
+import { Rights } from '../../data-types/escrow/rights.js';
 
 const PARTS_OF_KEYS = RESERVED_NAMES.filter(({ split }) => split === 'key');
 const CELLS_PER_STEP = 500;
@@ -49,7 +50,8 @@ export class Traces {
 
   /** @param isThorough examines all cells, and so also finds the traces that are held */
   *find(isThorough: boolean): Steps<void> {
-    const { replica, rights } = this.#access;
+    const { replica } = this.#access;
+    const rights = this.#access.parts.of(Rights);
     const { cells, expiryIndex, ghosts } = replica;
     const listed = [...ghosts.list(), ...expiryIndex.kept];
     const scansAll = isThorough || ghosts.hasDeletedCounters;
@@ -114,7 +116,8 @@ export class Traces {
   }
 
   #stateOf(key: string, others: readonly string[]): 'gone' | 'going' | 'held' {
-    const { replica, rights } = this.#access;
+    const { replica } = this.#access;
+    const rights = this.#access.parts.of(Rights);
     const { cells, containers, ghosts } = replica;
     cells.records.packIfDue();
     if (hasLiveKey(replica, key)) return 'gone';

@@ -90,7 +90,7 @@ export class KeyEviction {
 
   /** A declared collection is no cache, and the deletion of its document could reach a backing store. */
   #mayDelete(key: string): boolean {
-    if (this.#access.replica.keysInImport.has(key)) return false;
+    if (this.#access.guard.keysInImport.has(key)) return false;
     const [collection] = readDocumentKey(key) ?? [];
     if (collection === undefined) return true;
     const type = this.#access.typeOf(key);

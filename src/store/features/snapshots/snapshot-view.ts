@@ -45,6 +45,12 @@ import { scaleName } from '../../replica/indexes/scale-conflicts.js';
 import { writeToken, type Past } from '../../replica/tokens/session-token.js';
 import { versionOf } from '../../writes/key-version.js';
 import { ledgerName } from '../../data-types/handles/gauge-ledger.js';
+import { type ReplicaHost, standaloneHost } from '../../replica/host.js';
+import { DocBudgets } from '../../data-types/yjs/doc-budgets.js';
+import { PresenceIndex } from '../../data-types/shares/presence-index.js';
+import { Rights } from '../../data-types/escrow/rights.js';
+import { SnapshotCopies } from './snapshot-copies.js';
+import { LeasedMembers } from '../../data-types/shares/leased-members.js';
 
 /** Bounds the cache: above this many cells or keys, it drops its oldest copies. Open handles keep theirs. */
 const MAX_COPIED_CELLS = 65_536;
@@ -81,7 +87,7 @@ export class SnapshotView {
     const { replica } = access;
     this.#cachesValues = cachesValues;
     this.present = access;
-    replica.leasedMembers?.refresh();
+    replica.parts.find(LeasedMembers)?.refresh();
     this.#actors = replica.actors.frozen();
     this.#vv = replica.vv.clone();
     this.#past = replica.past;
@@ -210,7 +216,7 @@ export class SnapshotView {
   *listInSteps<T>(key: string, list: (access: Access, key: string) => Batches<T>): Batches<T> {
     const copy = this.#findOrCreateCopy(key);
     yield* copy.use((access) => this.#copyKeyAndRead(access, copy, key, list));
-    if (this.present.replica.snapshotCopies.isLarge(copy)) copy.retire();
+    if (this.present.replica.parts.of(SnapshotCopies).isLarge(copy)) copy.retire();
   }
 
   /** Up to `limit` keys with a prefix, in order, after the key `after`. Errors: SNAPSHOT_CLOSED, OUT_OF_MEMORY. */
@@ -279,12 +285,17 @@ export class SnapshotView {
   }
 
   #hasRoom(copy: SnapshotCopy<Access>): boolean {
-    const { snapshotCopies } = this.present.replica;
+    const snapshotCopies = this.present.replica.parts.of(SnapshotCopies);
     return copy.content !== undefined && cellsIn(copy) <= MAX_COPIED_CELLS && !snapshotCopies.isLarge(copy);
   }
 
   #newCopy(): SnapshotCopy<Access> {
-    return new SnapshotCopy(this.present.replica.snapshotCopies, this.#images, this.#newReplica(), ownBytesOf);
+    return new SnapshotCopy(
+      this.present.replica.parts.of(SnapshotCopies),
+      this.#images,
+      this.#newReplica(),
+      ownBytesOf,
+    );
   }
 
   #evictOldCopies(): void {
@@ -322,16 +333,20 @@ export class SnapshotView {
 
   /** Creates an empty read-only replica, with the identity of the live replica and the time of the view. */
   #newReplica(): Access {
-    const { node, incarnation, cluster, self, slots } = this.present.replica;
+    const { node, incarnation, self, slots } = this.present.replica;
     // Use plain `ArrayBuffer`s, because V8 reports their size, so they count towards the node's memory limit.
     const recordMemory = ArrayBuffer;
-    const replica = new Replica({ node, incarnation, clock: () => this.time, actors: this.#actors, recordMemory });
-    Object.assign(replica, { cluster, self });
-    this.#inheritMemoryChecks(replica);
+    const options = { node, incarnation, clock: () => this.time, actors: this.#actors, recordMemory };
+    const replica = new Replica(options, this.#hostOfCopy());
+    replica.self = self;
+    replica.parts.of(DocBudgets).inherit(this.present.replica.parts.of(DocBudgets));
     replica.slots.mayExpire = slots.mayExpire;
     replica.slots.cachesReads = this.#cachesValues;
     replica.expiryIndex.unadoptedTime = this.#unadoptedTime;
     const access = new Access(replica);
+    // These must see the cells arrive.
+    replica.parts.of(PresenceIndex);
+    access.parts.of(Rights);
     const isPermanent = true;
     access.guard.setFence(new MerganserError('READ_ONLY', 'a snapshot is read-only'), isPermanent);
     return access;
@@ -341,14 +356,17 @@ export class SnapshotView {
    * Gives a copy the memory checks of the live replica. Reading a key of the type `doc` builds a Yjs document, which
    * takes far more memory than `ownBytesOf` shows.
    */
-  #inheritMemoryChecks(copy: Replica): void {
-    const { replica } = this.present;
-    copy.checkRoomForCommand = (held, needed) => replica.checkRoomForCommand(held, needed);
-    // Only check for room. The real `makeRoomFor` releases copies, and could release this one in the middle of a step.
-    copy.makeRoomFor = replica.checkRoomFor;
-    copy.docMemory.limit = replica.docMemory.limit;
-    // The backoff after failed reads must use the live clock. The view's clock stands still, so no delay would end.
-    copy.docBackoff = replica.docBackoff.withoutFailures();
+  #hostOfCopy(): ReplicaHost {
+    const live = this.present.replica.host;
+    const host = standaloneHost();
+    host.cluster = live.cluster;
+    host.memory = {
+      ...host.memory,
+      checkRoomForCommand: (held, needed) => live.memory.checkRoomForCommand(held, needed),
+      // Only check for room. The real `makeRoomFor` releases copies, and could release this one in the middle of a step.
+      makeRoomFor: live.memory.checkRoomFor,
+    };
+    return host;
   }
 }
 

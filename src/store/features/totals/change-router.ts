@@ -11,6 +11,7 @@ import { catalogOf } from '../collections/catalog.js';
 import type { Filter } from '../collections/query.js';
 import { NUMBER, STRING } from '../collections/value-order.js';
 import type { TotalFilter } from './total-filter.js';
+import { Parts } from '../../replica/parts.js';
 
 /** Gets a cell that may have changed, or been dropped. */
 type Listener = (cell: number) => void;
@@ -44,6 +45,8 @@ function alternativesOf(filters: readonly TotalFilter[]): (readonly Filter[])[] 
 }
 
 export class ChangeRouter {
+  /** The state that its listeners have in common. */
+  readonly parts: Parts<ChangeRouter> = new Parts<ChangeRouter>(this);
   readonly #access: Access;
   readonly #byPrefix = new Map<string, Routes>();
   /** The number of prefixes of each length. */

@@ -36,12 +36,11 @@ interface Watch {
 }
 
 /** By prefix and field. */
-interface Shared {
-  readonly witnesses: Map<string, number>;
-  readonly watches: Map<string, Watch>;
+class Shared {
+  readonly witnesses = new Map<string, number>();
+  readonly watches = new Map<string, Watch>();
 }
 
-const SHARED = new WeakMap<ChangeRouter, Shared>();
 const MAX_WITNESSES = 1000;
 const EXTRA_READS = 1000;
 const CONSTANTS: readonly Value[] = [null, false, true];
@@ -112,8 +111,7 @@ export class FieldSurvey implements Survey {
 
   *#presence(router: ChangeRouter, field: Field | undefined, onChange: (() => void) | undefined): Steps<Presence> {
     const collection = this.#collection;
-    const shared: Shared = SHARED.get(router) ?? { witnesses: new Map(), watches: new Map() };
-    SHARED.set(router, shared);
+    const shared = router.parts.of(Shared);
     const id = JSON.stringify([collection.prefix, field?.name]);
     const known = shared.witnesses.get(id);
     if (this.#justFound.has(id) || (known !== undefined && collection.has(known, field))) return 'present';

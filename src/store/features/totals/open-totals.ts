@@ -15,6 +15,7 @@ import type { TotalsRequest } from './totals-request.js';
 import { scanTotals, type TotalsHost } from './totals-scan.js';
 import { TotalsView } from './totals-view.js';
 import { LINGER_MS, PolledTotals } from './polled-totals.js';
+import { LeasedMembers } from '../../data-types/shares/leased-members.js';
 
 export interface TotalsReader {
   read(): Steps<Answer>;
@@ -71,7 +72,7 @@ export class OpenTotals implements TotalsHost {
       ((shared?.readers.size ?? 0) > 0 || this.#hideExpired());
     const ofView = triesView ? yield* this.#tryView(checked) : undefined;
     if (ofView !== undefined) return ofView;
-    replica.leasedMembers?.refresh();
+    replica.parts.find(LeasedMembers)?.refresh();
     const { answer, keys } = yield* scanTotals(this, checked, mayPause);
     if (keys >= LARGE_KEYS) this.#polled.noteScan(checked.id, replica.clock.wall, triesView);
     return answer;
@@ -157,7 +158,7 @@ export class OpenTotals implements TotalsHost {
         const { wall } = this.access.replica.clock;
         if (wall - readAt < CLOSE_MS) this.#readCloselyAt = wall;
         readAt = wall;
-        this.access.replica.leasedMembers?.refresh();
+        this.access.replica.parts.find(LeasedMembers)?.refresh();
         view.poll();
         return view.read(checked);
       },
@@ -203,9 +204,6 @@ export class OpenTotals implements TotalsHost {
   }
 }
 
-const OPEN = new WeakMap<Access, OpenTotals>();
-
 export function openTotalsOf(access: Access): OpenTotals {
-  if (!OPEN.has(access)) OPEN.set(access, new OpenTotals(access));
-  return OPEN.get(access) as OpenTotals;
+  return access.parts.of(OpenTotals);
 }

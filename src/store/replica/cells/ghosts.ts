@@ -38,8 +38,6 @@ interface ReplicaParts extends ReplicaCore {
   readonly onDrop: ReadonlySet<(dropped: ReadonlySet<number>) => void>;
   /** Large frames whose cells are still being merged. `resolve` merges one cell now. */
   readonly overlay: { resolve(cell: number): void } | undefined;
-  /** Whether an unfinished frame for a peer contains the cell. */
-  isInTransfer(cell: number): boolean;
   /** One callback per running backup: whether that backup still needs the cell. */
   readonly backups: ReadonlySet<(cell: number) => boolean>;
   /** `isArriving`: whether a frame that is still arriving refers to the cell. */
@@ -197,7 +195,11 @@ export class Ghosts {
   isReferenced(cell: number): boolean {
     const replica = this.#replica;
     for (const isInBackup of replica.backups) if (isInBackup(cell)) return true;
-    return replica.beforeImages.isReferenced(cell) || replica.merger.isArriving(cell) || replica.isInTransfer(cell);
+    return (
+      replica.beforeImages.isReferenced(cell) ||
+      replica.merger.isArriving(cell) ||
+      replica.host.transfers.isInTransfer(cell)
+    );
   }
 
   #isSum(cell: number): boolean {

@@ -29,7 +29,6 @@ import { NEVER } from '../../../base/expiry-time.js';
 import type { ActorTable } from '../../../base/actor.js';
 import type { Crdt } from '../../../crdt/crdt.js';
 import { NO_SLOT, Slots } from '../../../crdt/memory/slots.js';
-import type { SpilledBytes } from '../../../crdt/memory/spilled-bytes.js';
 import type { VersionVector } from '../../../crdt/version-vector.js';
 import { homeOf, NO_CELL } from '../cells/cells.js';
 import type { BeforeImages } from '../before-images/before-images.js';
@@ -42,6 +41,7 @@ import type { ReplicaCore } from '../replica-core.js';
 import { ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
 import { hasConflict, separateStaged, type StagedFrame, withMergeableRows } from '../rows/received-rows.js';
 import type { Rows } from '../rows/rows.js';
+import type { TypeObservers } from '../changes/type-observers.js';
 
 /** The parts of the replica into which frames are merged. */
 interface ReplicaParts extends ReplicaCore {
@@ -52,10 +52,7 @@ interface ReplicaParts extends ReplicaCore {
   settle(cell: number): void;
   /** Earlier states of cells, for open snapshots. `save` must be called before a cell changes. */
   readonly beforeImages: BeforeImages;
-  /** Bounded counters that have changed, so that their rights may have to be redistributed among the nodes. */
-  readonly countersToRebalance: Set<number>;
-  /** The place on disk to which values can move when memory is short; undefined without a data folder. */
-  readonly disk: SpilledBytes | undefined;
+  readonly onMerge: TypeObservers<boolean>;
 }
 
 /** Sees each cell into which a received state is merged. `context` covers what it had seen. It must not use the store. */
@@ -250,7 +247,7 @@ export class FrameMerger implements MergeTarget {
   openStagingArea(): StagingArea {
     const area = new StagingArea(this.#replica, new Slots(this.#replica.actors));
     // Its values may move to disk when memory is short.
-    area.slots.arena.useDisk(this.#replica.disk);
+    area.slots.arena.useDisk(this.#replica.host.disk);
     this.#openAreas.add(area);
     return area;
   }
@@ -403,8 +400,8 @@ export class FrameMerger implements MergeTarget {
    * @param hasNewDots whether the frame brought writes that the cell lacked
    */
   #noteMerged(cell: number, type: Crdt, head: number, frame: DecodedFrame, hasNewDots: boolean): void {
-    const { slots, changes, countersToRebalance } = this.#replica;
-    if (hasNewDots && type.isRebalanced === true) countersToRebalance.add(cell);
+    const { slots, changes, onMerge } = this.#replica;
+    onMerge.notify(type.tag, cell, hasNewDots);
     // `reindex` skips the expiry index until the replica-wide flag `mayExpire` is set. So set it when the first key
     // with an expiry arrives.
     if (!slots.mayExpire && type.expiry !== undefined)

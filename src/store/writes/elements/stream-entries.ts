@@ -106,7 +106,8 @@ function largestSortKey(stream: Elements): Span {
  * @param id by default a new one that no other region chooses
  */
 export function addEntry(stream: Elements, value: Storable | Writer, id: string | undefined): boolean {
-  const { clock, keysInImport } = stream.replica;
+  const { clock } = stream.replica;
+  const { keysInImport } = stream.access.guard;
   // Readers rely on each node writing its entries in ascending order, and an import still has older ones to write.
   if (keysInImport.size > 0) {
     const key = typeof stream.key === 'string' ? stream.key : decodeSpan(stream.key);

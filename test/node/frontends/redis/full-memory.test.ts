@@ -107,7 +107,7 @@ it('a script that has removed something completes its writes, while there is any
   expect(await move('list')).toBe(2);
   expect(String(await move('absent'))).toMatch(/^Error: OOM/);
   expect(String(await call('RPUSH other 5'))).toMatch(/^Error: OOM/);
-  engine.replica.checkMemoryForFrame = refuse;
+  engine.host.transfers.checkMemoryForFrame = refuse;
   expect(String(await move('list'))).toMatch(/^Error: OOM/);
 });
 
@@ -124,15 +124,15 @@ it.each([
   expect(String(await call(command))).toMatch(/^Error: OOM/);
   // The node becomes full with the first item.
   engine.admitWrites = () => (engine.type(firstKey) === undefined ? 0 : refuse());
-  engine.replica.checkRoomForCommand = (_, neededBytes = 0) => (neededBytes > ITEMS.length ? refuse() : undefined);
+  engine.host.memory.checkRoomForCommand = (_, neededBytes = 0) => (neededBytes > ITEMS.length ? refuse() : undefined);
   expect([String(await call(command)), engine.type(firstKey)]).toEqual([expect.stringMatching('OOM'), undefined]);
-  engine.replica.checkRoomForCommand = () => undefined;
+  engine.host.memory.checkRoomForCommand = () => undefined;
   expect(await call(command)).toBe(reply);
 });
 
 it('a long command that was admitted is completed, and a long removal continues', async () => {
   engine.admitWrites = () => (engine.type('new') === undefined ? 0 : refuse());
-  engine.replica.checkMemoryForFrame = refuse;
+  engine.host.transfers.checkMemoryForFrame = refuse;
   expect(await call(`SADD new ${ITEMS}`)).toBe(1200);
   expect(String(await call(`SADD new ${ITEMS}`))).toBe('Error: OOM memory is full');
   expect(await call(`SREM new ${ITEMS}`)).toBeGreaterThan(0);
@@ -152,7 +152,7 @@ it.each([
 
 it('a transaction that replaces a set does not end after its deletion because of an estimate', async () => {
   engine.admitWrites = () => 0;
-  engine.replica.checkLastRoomForCommand = (_, neededBytes = 0) =>
+  engine.host.memory.checkLastRoomForCommand = (_, neededBytes = 0) =>
     neededBytes > 0 && engine.type('new') === undefined ? refuse() : undefined;
   for (const command of ['SADD new a', 'MULTI', 'DEL new', `SADD new ${ITEMS}`]) await call(command);
   expect(await call('EXEC')).toEqual([1, 1200]);

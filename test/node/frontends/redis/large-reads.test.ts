@@ -27,7 +27,7 @@ function refuseIf(
   check: 'checkRoomForCommand' | 'checkLastRoomForCommand' = 'checkRoomForCommand',
 ): () => number {
   let mostBytes = 0;
-  engine.replica[check] = (heldBytes) => {
+  engine.host.memory[check] = (heldBytes) => {
     mostBytes = Math.max(mostBytes, heldBytes);
     if (isRefused(heldBytes)) throw new MerganserError('OUT_OF_MEMORY', 'no room');
   };
@@ -103,7 +103,7 @@ it('a script or a transaction that deletes the source of a copy does not lose it
   const script =
     "redis.call('SET','k',1) local d=redis.call('DUMP','list') redis.call('DEL','list') return redis.call('RESTORE','second',0,d)";
   expect(await client.call('EVAL', script, '0')).toBe('OK');
-  Object.assign(engine.replica.snapshotCopies, {
+  Object.assign(engine.snapshotCopies, {
     harmlessBytes: 0,
     missingBytes: () => 1e9,
     missingBytesWithGarbage: () => 1e9,
@@ -211,7 +211,7 @@ it.each(['LRANGE list 0 -1', 'LPOP list 1000', 'COPY numbers copy'])(
 
 it('no key expires after a refused write that would have returned its value', async () => {
   const commands = ['SET text new GET', 'SET text new XX get KEEPTTL', 'BITFIELD text SET u8 0 1 GET u8 8'];
-  engine.replica.checkMemoryForFrame = () => {
+  engine.host.transfers.checkMemoryForFrame = () => {
     throw new MerganserError('OUT_OF_MEMORY', 'no headroom');
   };
   for (const [i, command] of commands.entries()) {

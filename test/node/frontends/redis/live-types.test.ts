@@ -9,6 +9,7 @@ import { httpTo } from '../rest/http.js';
 import { aNode, atTheEnd, urlOf } from '../../nodes.js';
 import { RawClient, type Reply } from './raw-client.js';
 import { twoRegions } from './regions.js';
+import { SessionShares } from '../../../../src/store/data-types/shares/session-shares.js';
 
 /** A program that counts its three calls, announces its agent, and then waits. */
 const PROGRAM = `
@@ -95,7 +96,7 @@ it.each<[before: string, undone: string, read: string, count: number]>([
   expect(String(await call(`${before}; MULTI; ${undone}; SRANDMEMBER big -100000; EXEC`))).toMatch('EXECABORT');
   expect(await call(read)).toBe(count);
   expect(await call(`RESET; ${read}`)).toBe(0);
-  expect(engineOf(node.store).replica.sessionShares.size).toBe(0);
+  expect(engineOf(node.store).replica.parts.of(SessionShares).byKey.size).toBe(0);
 });
 
 it.each<[protocol: string, decrement: (url: string) => Promise<unknown>, answer: number]>([

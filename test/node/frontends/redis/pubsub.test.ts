@@ -250,7 +250,7 @@ it('a client that subscribes while memory is full receives the messages of other
 
 it('messages reach other regions after their log has reached the size limit of a key', async () => {
   const { us, subscriber, publisher } = await acrossRegions();
-  engineOf(us.store).replica.maxCellBytes = 2500;
+  engineOf(us.store).host.maxCellBytes = 2500;
   for (const letter of 'abcde') {
     expect(await publisher.call('PUBLISH', 'news', letter.repeat(1000))).toBe(0);
     expect(await subscriber.reply()).toEqual(['message', 'news', letter.repeat(1000)]);
@@ -259,7 +259,7 @@ it('messages reach other regions after their log has reached the size limit of a
 
 it('a subscriber is disconnected if messages were dropped from a log before its node read them', async () => {
   const { us, subscriber, publisher } = await acrossRegions();
-  engineOf(us.store).replica.maxCellBytes = 2500;
+  engineOf(us.store).host.maxCellBytes = 2500;
   await publisher.call('EVAL', "for i = 1, 5 do redis.call('PUBLISH', 'news', string.rep('x', 1000)) end", '0');
   await expect.poll(() => subscriber.socket.readableEnded).toBe(true);
 });
@@ -272,7 +272,7 @@ it('a pop succeeds and notifies its own node although the notification cannot re
   await publisher.call('PUBLISH', 'news', 'creates the log');
   await publisher.call('CONFIG', 'SET', 'notify-keyspace-events', 'Kl');
   await local.call('PSUBSCRIBE', '__key*');
-  engineOf(us.store).replica.maxCellBytes = 1;
+  engineOf(us.store).host.maxCellBytes = 1;
   engineOf(us.store).admitWrites = refuse;
   expect(await publisher.call('LPOP', key)).toBe('job');
   expect(await local.reply()).toEqual(['pmessage', '__key*', `__keyspace@0__:${key}`, 'lpop']);

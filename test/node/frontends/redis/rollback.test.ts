@@ -23,7 +23,7 @@ beforeEach(async () => {
 });
 
 function fillMemoryAfterDeletionOf(key: string): void {
-  engineOf(node.store).replica.checkLastRoomForCommand = () => {
+  engineOf(node.store).host.memory.checkLastRoomForCommand = () => {
     if (node.store.type(key) === undefined) throw new MerganserError('OUT_OF_MEMORY', 'memory is full');
   };
 }

@@ -283,7 +283,7 @@ it.each([
 ])('an editor may try again if its doc exhausts the memory %s', async (_, values, reason) => {
   const { rooms, store, url } = await someRooms();
   store.doc('page').transact((doc: Y.Doc) => doc.getArray('rows').push(values));
-  store.replica.checkRoomForCommand = () => {
+  store.host.memory.checkRoomForCommand = () => {
     throw new MerganserError('OUT_OF_MEMORY', 'full');
   };
   const socket = new WebSocket(`${url}/doc/page`);

@@ -410,7 +410,7 @@ describe('a clock that is set', () => {
       for (const end = now + ms; now < end; now += 100) db.runBackgroundWork(now);
     };
     // Without other nodes, expired keys are removed at once. Here they must stay hidden.
-    db.replica.cluster = { ...db.replica.cluster, horizon: () => undefined };
+    db.host.cluster = { ...db.replica.cluster, horizon: () => undefined };
     pass(100);
     db.increment('short', 1, { ttl: MINUTE });
     db.increment('long', 1, { ttl: 30 * MINUTE });
@@ -515,7 +515,7 @@ it('a first expiry is accepted while memory is full, until there is no room at a
   for (const key of ['first', 'second']) db.increment(key);
   db.admitWrites = refuse;
   db.expire('first', HOUR);
-  db.replica.checkMemoryForFrame = refuse;
+  db.host.transfers.checkMemoryForFrame = refuse;
   expect(() => db.expire('second', HOUR)).toThrow('full');
   expect(() => db.counter('second').increment(1, { ttl: HOUR })).toThrow('full');
   db.expire('first', MINUTE);
@@ -530,7 +530,7 @@ describe('a node without any room', () => {
       if (left-- > 0) return 0;
       throw new MerganserError('OUT_OF_MEMORY', 'delete data');
     };
-    db.replica.checkMemoryForFrame = () => {
+    db.host.transfers.checkMemoryForFrame = () => {
       throw new MerganserError('OUT_OF_MEMORY', 'there is no memory for a frame');
     };
   }

@@ -31,7 +31,7 @@ it('a reader learns that it has missed entries of a burst, although it has recei
 
 it('the size limit does not count the hidden entries that an append removes', () => {
   const { us, eu, atUs, atEu } = twoLogs(10);
-  eu.replica.maxCellBytes = 16_000;
+  eu.host.maxCellBytes = 16_000;
   for (const log of [atUs, atEu]) append(log, 10, 'x'.repeat(900));
   replicate(us, eu);
   expect(() => atEu.append('x'.repeat(12_000))).toThrow(expect.objectContaining({ code: 'VALUE_TOO_LARGE' }));

@@ -140,7 +140,7 @@ describe('a register after a write with a wrong clock', () => {
 it('a log refuses to grow beyond the size that a joining node can receive, whichever node has appended', () => {
   const { lab, a, b } = pair();
   const [here, there] = [a, b].map(({ store }) => store.log('l', { cap: 4 })) as [Log, Log];
-  a.store.replica.maxCellBytes = 3500;
+  a.store.host.maxCellBytes = 3500;
   const [long, short] = ['x'.repeat(1000), 'x'];
   const tooLarge = expect.objectContaining({ code: 'VALUE_TOO_LARGE' }) as Error;
   there.append(long);
@@ -159,7 +159,7 @@ it('a log refuses to grow beyond the size that a joining node can receive, which
 
 it('the limit of a log counts the memory of short entries, and the bytes of all characters', () => {
   const { store } = pair().a;
-  store.replica.maxCellBytes = 3500;
+  store.host.maxCellBytes = 3500;
   const fill = (key: string, value: unknown): number => {
     const log = store.log(key, { cap: 1000 });
     expect(() => {
@@ -172,7 +172,7 @@ it('the limit of a log counts the memory of short entries, and the bytes of all 
 
 it('a `top` has the same limit, for the items of all regions together', () => {
   const { lab, a, b } = pair();
-  a.store.replica.maxCellBytes = 3500;
+  a.store.host.maxCellBytes = 3500;
   const top = a.store.top('t', { items: 3 });
   const long = (letter: string): string => letter.repeat(1000);
   b.store.top('t').add(long('a'));

@@ -12,7 +12,7 @@ const TOO_LARGE = expect.objectContaining({ code: 'VALUE_TOO_LARGE' }) as Error;
 /** Opens documents that may take a megabyte. */
 function docsOfAMegabyte(): (key: string) => Doc {
   const store = new Engine({ node: 'a', incarnation: 1, clock: Date.now });
-  store.replica.docMemory.limit = 1e6;
+  store.docBudgets.memory.limit = 1e6;
   return (key) => store.doc(key);
 }
 
@@ -219,7 +219,7 @@ it.each([1, 20])('frees a document of %i updates that exhausts the memory, and b
   const store = storeWithDocs();
   const [writer, reader] = [store.doc('rows'), store.doc('rows')];
   for (let i = 0; i < updates; i++) writer.apply(updateOf((doc) => doc.getArray('a').push(arrays(4000 / updates))));
-  store.replica.checkRoomForCommand = () => {
+  store.host.memory.checkRoomForCommand = () => {
     throw new MerganserError('OUT_OF_MEMORY', 'full');
   };
   expect(() => reader.toJSON()).toThrow(expect.objectContaining({ code: 'OUT_OF_MEMORY' }));
@@ -228,14 +228,14 @@ it.each([1, 20])('frees a document of %i updates that exhausts the memory, and b
   expect(() => finish(writer.toJsonInSteps())).toThrow(expect.objectContaining({ code: 'OUT_OF_MEMORY' }));
   expect(() => writer.toJSON()).toThrow(expect.objectContaining({ code: 'OUT_OF_MEMORY' }));
   expect(store.doc('a').toJSON()).toEqual({ t: 'x'.repeat(10_000) });
-  store.replica.checkRoomForCommand = () => undefined;
+  store.host.memory.checkRoomForCommand = () => undefined;
   expect(reader.toJSON()).toEqual({ a: arrays(4000) });
 });
 
 it('refuses the JSON of a text beyond the limit if the heap has no room for it', () => {
   const store = storeWithDocs();
-  store.replica.docMemory.limit = 50_000;
-  store.replica.makeRoomFor = () => {
+  store.docBudgets.memory.limit = 50_000;
+  store.host.memory.makeRoomFor = () => {
     throw new MerganserError('OUT_OF_MEMORY', 'full');
   };
   finish(store.doc('a').toJsonInSteps());
@@ -250,14 +250,14 @@ describe.each(['toJsonInSteps', 'stateVectorInSteps'] as const)(
       const world = { now: 1_795_000_000_000, attempts: 0 };
       const store = new Engine({ node: 'a', incarnation: 1, clock: () => world.now });
       store.doc('rows').apply(updateOf((doc) => doc.getArray('a').push(arrays(1000))));
-      store.replica.isMemoryFull = () => isFull;
-      store.replica.checkRoomForCommand = () => {
+      store.host.memory.isMemoryFull = () => isFull;
+      store.host.memory.checkRoomForCommand = () => {
         world.attempts++;
         throw new MerganserError('OUT_OF_MEMORY', 'full');
       };
       const read = (): unknown => finish<unknown>(store.doc('rows')[method]());
       for (let i = 0; i < 720; i++, world.now += 5000) expect(read).toThrow('full');
-      store.replica.checkRoomForCommand = () => undefined;
+      store.host.memory.checkRoomForCommand = () => undefined;
       return { world, store, read };
     }
 
@@ -302,8 +302,8 @@ it.each([false, true])('a snapshot builds a document that it has refused earlier
   let [now, hasRoom] = [1_795_000_000_000, false];
   const store = new Engine({ node: 'a', incarnation: 1, clock: () => now });
   store.doc('rows').apply(updateOf((doc) => doc.getArray('a').push(arrays(1000))));
-  store.replica.isMemoryFull = () => isFull;
-  store.replica.checkRoomForCommand = () => (hasRoom ? undefined : refuse());
+  store.host.memory.isMemoryFull = () => isFull;
+  store.host.memory.checkRoomForCommand = () => (hasRoom ? undefined : refuse());
   const copy = store.snapshotView().accessTo('rows');
   const read = (): unknown => finish(new Doc(copy, 'rows').toJsonInSteps());
   for (let i = 0; i < 3; i++) expect(read).toThrow('full');
@@ -314,8 +314,8 @@ it.each([false, true])('a snapshot builds a document that it has refused earlier
 
 it('a snapshot refuses the JSON of a text beyond the limit if the heap has no room for it', () => {
   const store = storeWithDocs();
-  store.replica.docMemory.limit = 50_000;
-  store.replica.checkRoomFor = refuse;
+  store.docBudgets.memory.limit = 50_000;
+  store.host.memory.checkRoomFor = refuse;
   expect(() => new Doc(store.snapshotView().accessTo('long'), 'long').toJSON()).toThrow('full');
 });
 
@@ -323,7 +323,7 @@ it('stops decoding an imported update when the memory runs out', () => {
   const store = storeWithDocs();
   const doc = store.doc('long');
   doc.toJSON();
-  store.replica.checkRoomForCommand = refuse;
+  store.host.memory.checkRoomForCommand = refuse;
   doc.apply(updateOf((page) => page.getText('t').insert(0, 'small')));
   // A decoder that reached the end would report the missing byte.
   const update = updateOf((page) => page.getArray('a').push(arrays(10_000))).slice(0, -1);
@@ -337,9 +337,9 @@ it.each<[string, (doc: Y.Doc) => void]>([
 ])('does not decode %s beyond the limit if the heap has no room for it', (_, change) => {
   const store = new Engine({ node: 'a', incarnation: 1, clock: Date.now });
   const update = updateOf(change);
-  store.replica.makeRoomFor = refuse;
+  store.host.memory.makeRoomFor = refuse;
   store.doc('stored').apply(update);
-  store.replica.docMemory.limit = 50_000;
+  store.docBudgets.memory.limit = 50_000;
   // A decoder that reached the end would report the missing byte.
   expect(() => store.doc('imported').apply(update.slice(0, -1))).toThrow('full');
   expect(() => store.doc('stored').update()).toThrow('full');

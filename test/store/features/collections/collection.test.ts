@@ -898,7 +898,7 @@ describe('the policy of a collection', () => {
 
   describe('while memory is full', () => {
     function setFull(db: Engine, isFull: boolean): void {
-      db.replica.isMemoryFull = () => isFull;
+      db.host.memory.isMemoryFull = () => isFull;
       db.admitWrites = () => {
         if (isFull) throw new MerganserError('OUT_OF_MEMORY', 'full');
         return 0;
@@ -913,7 +913,7 @@ describe('the policy of a collection', () => {
       collection.configure({ indexes: ['state'] });
       expect(code(() => collection.configure({ indexes: ['state', 'at'] }))).toBe('OUT_OF_MEMORY');
       expect(db.collection('calls', { indexes: ['at'] }).count({ at: 1 })).toBe(1);
-      db.replica.checkMemoryForFrame = () => {
+      db.host.transfers.checkMemoryForFrame = () => {
         throw new MerganserError('OUT_OF_MEMORY', 'no room for frames');
       };
       expect(code(() => db.collection('calls', { indexes: ['agent'] }))).toBe('OUT_OF_MEMORY');
@@ -923,7 +923,7 @@ describe('the policy of a collection', () => {
       const db = store();
       db.collection('users').set('u1', { email: 'a' });
       const users = db.collection('users', { unique: ['email'] });
-      db.replica.isMemoryFull = () => true;
+      db.host.memory.isMemoryFull = () => true;
       expect(users.explain({ email: 'a' })).toMatchObject({ index: undefined, returned: 1 });
       expect(users.findUnique({ email: 'a' })?.id).toBe('u1');
       expect(code(() => users.set('u2', { email: 'a' }))).toBe('OUT_OF_MEMORY');
@@ -943,8 +943,8 @@ describe('the policy of a collection', () => {
       for (const id of ['a', 'b', 'c']) db.map(`large:${id}`).set('t', [...Array(5000).keys()]);
       large.configure(policy);
       large.set('d', { n: 1 });
-      db.replica.isMemoryFull = () => true;
-      db.replica.isHeapExhausted = () => true;
+      db.host.memory.isMemoryFull = () => true;
+      db.host.memory.isHeapExhausted = () => true;
       expect(code(() => large.set('e', { t: [4999] }))).toBe('OUT_OF_MEMORY');
       expect(large.explain({ 't[]': 4999 })).toMatchObject({ index: undefined, returned: 3 });
       expect([large.explain({ n: 1 }).index, small.explain({ state: 'up' }).index]).toEqual([['n'], ['state']]);
@@ -961,8 +961,8 @@ describe('the policy of a collection', () => {
       for (let n = 0; n < 30_000; n++) collection.set(`${n}`, { state: 'up', name: `name ${n}` });
       collection.buildIndexes();
       collection.configure({ indexes: ['state', 'name'] });
-      db.replica.isMemoryFull = () => true;
-      db.replica.exhaustsProcess = () => true;
+      db.host.memory.isMemoryFull = () => true;
+      db.host.memory.exhaustsProcess = () => true;
       while (db.hasIndexWork) db.updateIndexes();
       expect(db.problems()).toEqual([expect.stringContaining('an index of c did not fit')]);
       expect(code(() => collection.find({ name: 'none' }))).toBe('MISSING_INDEX');
@@ -972,7 +972,7 @@ describe('the policy of a collection', () => {
     it('lets the unique write of a client wait until the documents are listed', () => {
       const db = store();
       for (let n = 0; n < 40_000; n++) db.increment(`other ${n}`);
-      db.replica.isMemoryFull = () => true;
+      db.host.memory.isMemoryFull = () => true;
       expect(db.collection('users', { unique: ['email'] }).prepareWriteInSteps()).toBeDefined();
     });
 
@@ -982,8 +982,8 @@ describe('the policy of a collection', () => {
       collection.count();
       for (let n = 0; n < 60; n++)
         collection.set(`${n}`, { t: Array.from({ length: 500 }, (_, i) => 500 * (n >> 1) + i) });
-      db.replica.isMemoryFull = () => true;
-      db.replica.isHeapExhausted = () => true;
+      db.host.memory.isMemoryFull = () => true;
+      db.host.memory.isHeapExhausted = () => true;
       expect(collection.explain({ 't[]': 1 })).toMatchObject({ index: undefined, returned: 2 });
     });
 

@@ -10,7 +10,7 @@ interface Page {
 /** Documents with the ids 0 and up, whose writes a step has ended. */
 function pages(count: number, cacheBytes?: number, text = 'a'): Collection<Page> {
   const db = store();
-  if (cacheBytes !== undefined) db.replica.documentCacheBytes = cacheBytes;
+  if (cacheBytes !== undefined) db.host.documentCacheBytes = cacheBytes;
   const collection = db.collection<Page>('pages');
   for (let i = 0; i < count; i++) collection.set(`${i}`, { text });
   db.replica.changes.seal();

@@ -19,8 +19,8 @@ function storeWithRoom(freeBytes: number): Engine {
   const db = store();
   for (let i = 0; i < ELEMENTS; i++) db.set('large').add(`${i}`.padEnd(4000));
   db.increment('small');
-  db.replica.snapshotCopies.guaranteedBytes = MB;
-  db.replica.snapshotCopies.missingBytes = (bytes) => Math.max(0, bytes - freeBytes);
+  db.snapshotCopies.guaranteedBytes = MB;
+  db.snapshotCopies.missingBytes = (bytes) => Math.max(0, bytes - freeBytes);
   return db;
 }
 
@@ -29,12 +29,12 @@ it('snapshots drop copies that no read is using, and still show their moment', (
   const snapshots = [db.snapshot(), db.snapshot(), db.snapshot(), db.snapshot()];
   for (const snapshot of [...snapshots, ...snapshots]) {
     expect(snapshot.set('large').size()).toBe(ELEMENTS);
-    expect(db.replica.snapshotCopies.bytes).toBeGreaterThan(3 * MB);
-    expect(db.replica.snapshotCopies.bytes).toBeLessThan(11 * MB);
+    expect(db.snapshotCopies.bytes).toBeGreaterThan(3 * MB);
+    expect(db.snapshotCopies.bytes).toBeLessThan(11 * MB);
     db.delete('large');
   }
   for (const snapshot of snapshots) snapshot.close();
-  expect(db.replica.snapshotCopies.bytes).toBe(0);
+  expect(db.snapshotCopies.bytes).toBe(0);
 });
 
 it('a read fails if its copy does not fit, and leaves nothing behind', () => {
@@ -42,13 +42,13 @@ it('a read fails if its copy does not fit, and leaves nothing behind', () => {
   const listeners = db.replica.onDrop.size;
   const snapshot = db.snapshot();
   expect(code(() => snapshot.set('large').size())).toBe('OUT_OF_MEMORY');
-  expect([db.replica.snapshotCopies.bytes, db.replica.onDrop.size]).toEqual([0, listeners]);
+  expect([db.snapshotCopies.bytes, db.replica.onDrop.size]).toEqual([0, listeners]);
   expect(snapshot.counter('small').value()).toBe(1);
 });
 
 it('a paused list keeps its copy against a later read, but not against data', () => {
   const db = storeWithRoom(6 * MB);
-  const { snapshotCopies } = db.replica;
+  const { snapshotCopies } = db;
   const list = db.snapshotView().listInSteps('large', readPlainKey);
   while (typeof list.next().value !== 'object');
   expect(code(() => db.snapshot().set('large').size())).toBe('OUT_OF_MEMORY');
@@ -77,7 +77,7 @@ it('reads that alternate between large keys and others copy each once', () => {
 
 it('an idle copy is released without a garbage collection', () => {
   const db = storeWithRoom(10 * MB);
-  const { snapshotCopies } = db.replica;
+  const { snapshotCopies } = db;
   db.snapshotView().accessTo('large');
   snapshotCopies.missingBytesWithGarbage = () => MB;
   snapshotCopies.missingBytes = () => expect.unreachable('collects garbage');
@@ -90,7 +90,7 @@ it('a full node keeps a copy that fits, unless it shares values that could move 
   db.register('long').set('x'.repeat(100_000));
   const view = db.snapshotView();
   const [large, long] = [view.accessTo('large'), view.accessTo('long')];
-  db.replica.snapshotCopies.shrink();
+  db.snapshotCopies.shrink();
   expect([view.accessTo('large') === large, view.accessTo('long') === long]).toEqual([true, false]);
 });
 
@@ -104,7 +104,7 @@ it('the node can free the copy of a paused read of a client', () => {
   const encoder = new ValueEncoder();
   const steps = encoder.encode(read);
   while (encoder.size < 1000) steps.next();
-  db.replica.snapshotCopies.makeRoom(5 * MB);
+  db.snapshotCopies.makeRoom(5 * MB);
   expect(code(() => finish(steps))).toBe('OUT_OF_MEMORY');
 });
 

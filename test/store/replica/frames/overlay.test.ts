@@ -185,7 +185,7 @@ describe('a large frame', () => {
     const [a, b] = [store('a'), store('b')];
     const disk = new SpilledBytes(new MemoryFile());
     disk.isMemoryShort = true;
-    b.replica.useDisk(disk);
+    b.useDisk(disk);
     for (let i = 0; i < 10; i++) a.register(`r${i}`).set('x'.repeat(1000));
     new EncodedFrame(a).abandonAt(b, Random.seeded(3));
     expect(b.replica.diskBytes).toBeGreaterThan(5000);

@@ -76,7 +76,7 @@ it('needs no memory for a write that changes nothing, and checks it before a row
   const refuse = () => {
     throw new MerganserError('OUT_OF_MEMORY', 'full');
   };
-  call.access.guard.admitWrites = db.replica.checkMemoryForFrame = refuse;
+  call.access.guard.admitWrites = db.host.transfers.checkMemoryForFrame = refuse;
   const before = db.digest();
   calls.update('0', { wait: 3, none: undefined });
   for (const method of ['delete', 'disable', 'persist']) call[method]('none');

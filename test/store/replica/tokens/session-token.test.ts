@@ -54,7 +54,7 @@ describe('a session token', () => {
       examined.push(node);
       return node === 'n999';
     };
-    store.replica.cluster = { ...NO_CLUSTER, isFinal };
+    store.host.cluster = { ...NO_CLUSTER, isFinal };
     const invented = Array.from({ length: 1000 }, (_, i) => ({ node: `n${i}`, incarnation: 1, n: 1 }));
     const coverage = store.coverageOf(writeDots(invented, SEED));
     expect([coverage.check(), examined.length]).toEqual(['not yet', 16]);
@@ -64,7 +64,7 @@ describe('a session token', () => {
   it('with one missing write is examined once per check', () => {
     const store = new Engine({ node: 'b', incarnation: 1, clock: () => 0 });
     const isFinal = vi.fn(() => false);
-    store.replica.cluster = { ...NO_CLUSTER, isFinal };
+    store.host.cluster = { ...NO_CLUSTER, isFinal };
     expect(store.coverageOf(written().token()).check()).toBe('not yet');
     expect(isFinal).toHaveBeenCalledTimes(1);
   });
