@@ -114,8 +114,8 @@ export function add(slots: Slots, head: number, actor: number, dot: number, n: n
     slots.setDot(slot, dot);
     return restarts ? setBase(slots, head, actor, dot - 1, 0, NO_SCORE) : head;
   }
-  // `pushHome` adds a slot, and places it inside the cell's own record if there is room.
-  const newHead = slots.pushHome(head, actor, dot, sum);
+  // `pushInline` adds a slot, and places it inside the cell's own record if there is room.
+  const newHead = slots.pushInline(head, actor, dot, sum);
   // After a dropped tombstone, the actor's sum restarts at zero. Another replica may still have the removal of the old
   // sum, and would subtract it from the new sum. So write a removal of 0 just below the new dot, which replaces the old
   // removal in `mergeBase`.
@@ -158,7 +158,7 @@ function removeOthers(slots: Slots, head: number, self: number): number {
 function restartOwn(slots: Slots, head: number, actor: number, dot: number, number: number, time: number): number {
   const ownSlot = slots.find(head, actor);
   let newHead = head;
-  if (ownSlot === NO_SLOT) newHead = slots.pushHome(head, actor, dot, 0);
+  if (ownSlot === NO_SLOT) newHead = slots.pushInline(head, actor, dot, 0);
   else {
     slots.setValue(ownSlot, 0);
     slots.setDot(ownSlot, dot);

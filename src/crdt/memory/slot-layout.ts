@@ -3,7 +3,8 @@
  * (slots.ts). A slot has 20 bytes: its value (a Float64), and the three Int32 *words* DOT, ACTOR and NEXT.
  * Memory is allocated in *segments*, each of which is viewed both as words and as Float64.
  *
- * A *home slot* lies in the record of its cell (store/replica/cells/cells.ts). A record has 16 words, and fills one cache line:
+ * An *inline slot* lies in the record of its cell (store/replica/cells/cells.ts). A record has 16 words, and fills one
+ * cache line:
  *
  *   word   0, 1          2      3     4       5      6, 7    8 to 15
  *          cell fields   HEAD   DOT   ACTOR   NEXT   value   the name of the cell
@@ -14,7 +15,7 @@
  *          16 values   16 × (DOT, ACTOR, NEXT)
  *
  * Example: slot 18 is the third of the second group. A group takes 80 words, or 40 Float64. So the slot's value has the
- * index 40 + 2, and its words begin at 80 + 32 + 2 × 3. The slot HOME + 7 is the home slot of cell 7.
+ * index 40 + 2, and its words begin at 80 + 32 + 2 × 3. The slot INLINE + 7 is the inline slot of cell 7.
  */
 
 /**
@@ -28,11 +29,11 @@ const WORDS_PER_SLOT = 3;
 const WORDS_PER_VALUE = 2;
 export const SLOT_BYTES = 20;
 
-// Home slots.
+// Inline slots.
 
-/** The number of cell 0's home slot. The slots of the pool have lower numbers. */
-export const HOME: number = 2 ** 30;
-/** The NEXT of a home slot that is not in use. */
+/** The number of cell 0's inline slot. The slots of the pool have lower numbers. */
+export const INLINE: number = 2 ** 30;
+/** The NEXT of an inline slot that is not in use. */
 export const VACANT = -1;
 
 /** The segments with the records of all cells, as two views of the same bytes (store/replica/paging/page-table.ts). */
@@ -55,10 +56,10 @@ const RECORDS_MASK = (1 << RECORDS_BITS) - 1;
 export const FRONT_WORDS = 12;
 /** The word of a record that holds the number of the cell's first slot. */
 export const HEAD = 2;
-/** The first word of the home slot in a record. */
-export const HOME_WORD = 3;
-/** The offset of the home slot's value in a record, in units of Float64: the words 6 and 7. */
-export const HOME_VALUE = 3;
+/** The first word of the inline slot in a record. */
+export const INLINE_WORD = 3;
+/** The offset of the inline slot's value in a record, in units of Float64: the words 6 and 7. */
+export const INLINE_VALUE = 3;
 
 /** The index of the first word of a record in its segment. */
 export function recordAt(address: number): number {

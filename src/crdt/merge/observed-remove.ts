@@ -92,7 +92,7 @@ export function overwrite(
   storage: EntryStorage,
 ): number {
   if (head === NO_SLOT) return slots.push(head, actor, dot, value);
-  const address = slots.soleHomeOf(head, actor);
+  const address = slots.soleInlineOf(head, actor);
   if (address !== 0) {
     const previous = slots.exchangeAt(address, actor, dot, value);
     if (previous !== REMOVED) storage.release(slots, previous);

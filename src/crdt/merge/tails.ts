@@ -4,12 +4,12 @@
  * use its index, and a delta can omit it if the receiver knows it.
  *
  * Invariants: a change of a settled slot, or the removal of any slot, dissolves the tail. A type that changes an actor's
- * content without its slot calls `activate`. The head, the home slot and the CELL slot are active.
+ * content without its slot calls `activate`. The head, the inline slot and the CELL slot are active.
  * Cost: O(N log N) to form a tail; usually one pass per frame to tell whether its receiver knows the tails.
  */
 import { assert } from '../../base/assert.js';
 import { type Crdt, FIRST_REGISTERED_TAG } from '../crdt.js';
-import { HOME } from '../memory/slot-layout.js';
+import { INLINE } from '../memory/slot-layout.js';
 import { actorOfKind, CELL, isActorKind, NO_SLOT, type Slots } from '../memory/slots.js';
 import type { SlotRecord, Tail } from '../memory/tail-table.js';
 import type { VersionVector } from '../version-vector.js';
@@ -35,18 +35,18 @@ export function settle(slots: Slots, head: number, type: Crdt, self: number, ver
   const usual = type.content === 'object per cell' ? FEW_WRITERS : MANY_WRITERS;
   const least = verifies || slots.tailOf(head) !== undefined ? 1 : usual;
   let count = 0;
-  let home = head;
-  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot), count++) if (slot >= HOME) home = slot;
+  let inline = head;
+  for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot), count++) if (slot >= INLINE) inline = slot;
   if (count <= least) return;
-  // The first writer has the home slot, which cannot settle. The object can take its place.
+  // The first writer has the inline slot, which cannot settle. The object can take its place.
   const object = type.content === 'object per cell' ? slots.find(head, CELL) : NO_SLOT;
-  if (object !== NO_SLOT && object !== home && isPastWriter(slots, slots.actor(home))) slots.swap(home, object);
-  const atHome = actorOfKind(slots.actor(home));
+  if (object !== NO_SLOT && object !== inline && isPastWriter(slots, slots.actor(inline))) slots.swap(inline, object);
+  const atInline = actorOfKind(slots.actor(inline));
   const atHead = actorOfKind(slots.actor(head));
   let past: Set<number> | undefined;
   for (let slot = head; slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     const actor = slots.actor(slot);
-    const stays = !isActorKind(actor) || actor === self || actor === atHead || actor === atHome;
+    const stays = !isActorKind(actor) || actor === self || actor === atHead || actor === atInline;
     if (!stays && canSettle(slots, head, slot) && isPastWriter(slots, actor)) (past ??= new Set()).add(actor);
   }
   if (past === undefined || past.size < least) return;
@@ -64,8 +64,8 @@ function formTail(slots: Slots, head: number, past: ReadonlySet<number>): void {
   }
   assert(active[0]?.slot === head, 'the head is active');
   assert(
-    settled.every(({ slot, kind }) => slot < HOME && kind !== CELL),
-    'the home slot and the CELL slot are active',
+    settled.every(({ slot, kind }) => slot < INLINE && kind !== CELL),
+    'the inline slot and the CELL slot are active',
   );
   dissolveTail(slots, head);
   [...active, ...settled].forEach(({ slot }, i, all) => slots.link(slot, all[i + 1]?.slot ?? NO_SLOT));

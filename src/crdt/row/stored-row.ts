@@ -124,11 +124,11 @@ export function cloneRow(slots: Slots, head: number): number {
   const copy = slots.copyBytes(slots, slots.value(head));
   slots.foldedFields += widthOf(slots, head);
   changes++;
-  // The home slot must stay free for the head.
-  const { home } = slots;
-  slots.home = NO_SLOT;
+  // The inline slot must stay free for the head.
+  const { inline } = slots;
+  slots.inline = NO_SLOT;
   const chain = cloneChain(slots, slots.next(head));
-  slots.home = home;
+  slots.inline = inline;
   return slots.push(chain, CELL, slots.dot(head), copy);
 }
 

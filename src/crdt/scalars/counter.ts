@@ -72,8 +72,8 @@ export function increment(
   }
   // The base of zero replaces the base of the dropped slot at replicas that still have it (see the header).
   const withBase = wasDropped ? slots.push(head, baseKindOf(actor), dot - 1, 0) : head;
-  // `pushHome` prefers the slot inside the cell's own record, where later increments are fastest.
-  return slots.pushHome(withBase, actor, dot, sum);
+  // `pushInline` prefers the slot inside the cell's own record, where later increments are fastest.
+  return slots.pushInline(withBase, actor, dot, sum);
 }
 
 /** Errors: COUNTER_OVERFLOW if the actor's new sum, or the value, would leave the safe integers. */

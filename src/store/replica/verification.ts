@@ -8,7 +8,7 @@
  * The checks are in subclasses, so that they cost nothing in production.
  */
 import { assert } from '../../base/assert.js';
-import { HOME } from '../../crdt/memory/slot-layout.js';
+import { INLINE } from '../../crdt/memory/slot-layout.js';
 import { NO_SLOT, Slots } from '../../crdt/memory/slots.js';
 import { Cells } from './cells/cells.js';
 import type { Overlay } from './frames/overlay.js';
@@ -61,8 +61,8 @@ export class VerifyingSlots extends Slots {
       next = this.next(slot);
       this.tails.dissolve(slot);
       this.link(slot, NO_SLOT);
-      // A home slot keeps its number, and its next use unpacks it.
-      if (slot >= HOME) this.remove(slot, slot);
+      // An inline slot keeps its number, and its next use unpacks it.
+      if (slot >= INLINE) this.remove(slot, slot);
       else this.#poisoned.add(slot);
     }
     for (const oldest of this.#poisoned) {
@@ -116,7 +116,7 @@ export class VerifyingSlots extends Slots {
   }
 
   #checked(slot: number): number {
-    assert(slot >= HOME || !this.#poisoned.has(slot), 'no slot is held across a safe point of packing');
+    assert(slot >= INLINE || !this.#poisoned.has(slot), 'no slot is held across a safe point of packing');
     return slot;
   }
 }

@@ -10,7 +10,7 @@
  */
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import { completeCopy, copyActive } from '../../crdt/merge/partial-copy.js';
-import { homeOf } from '../replica/cells/cells.js';
+import { inlineSlotOf } from '../replica/cells/cells.js';
 import type { Replica } from '../replica/replica.js';
 import { MerganserError } from '../../base/error.js';
 import { register } from '../../crdt/register/register.js';
@@ -69,9 +69,9 @@ export class UndoLog {
     if (own !== NO_SLOT && slots.dot(own) > this.dotAtStart) return;
     const isPartial = sparesTail && slots.tailOf(head)?.has(self) === false;
     this.#reserve(SAVED_BYTES + (type.content === 'bytes per slot' ? slots.valueBytes(head) : 0));
-    // `clone` allocates from `slots.home` first, the slot within a cell's own record. Turn that off, because the copy
+    // `clone` allocates from `slots.inline` first, the slot within a cell's own record. Turn that off, because the copy
     // may outlive the state of that cell.
-    slots.home = NO_SLOT;
+    slots.inline = NO_SLOT;
     if (isPartial) {
       const copy = copyActive(slots, head, type);
       (this.#partial ??= new Map()).set(cell, copy);
@@ -81,7 +81,7 @@ export class UndoLog {
 
   #complete(cell: number, copy: number): void {
     const { cells, slots, self } = this.#replica;
-    slots.home = NO_SLOT;
+    slots.inline = NO_SLOT;
     completeCopy(slots, copy, cells.head(cell), this.#replica.type(cell), self);
     this.#partial?.delete(cell);
   }
@@ -137,7 +137,7 @@ export class UndoLog {
     const head = cells.head(cell);
     if (head !== NO_SLOT) this.#replica.type(cell).free(slots, head);
     if (rows.isFolded(cell)) cells.resetContainer(cell);
-    slots.home = homeOf(cell);
+    slots.inline = inlineSlotOf(cell);
     cells.setHead(cell, newState());
     this.#replica.reindex(cell);
     // Report the rollback as a change, because a reader of the feed may have seen the uncommitted state.

@@ -106,7 +106,7 @@ export class Survey {
     const type = this.#replica.type(cell);
     const own = cells.head(cell);
     if (own === NO_SLOT) return undefined;
-    slots.home = NO_SLOT;
+    slots.inline = NO_SLOT;
     const changed = change(type.clone(slots, own));
     const growth = this.sizeOf(type, slots, changed) - this.sizeOf(type, slots, own);
     type.free(slots, changed);

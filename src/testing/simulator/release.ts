@@ -98,7 +98,7 @@ export const CURRENT: Release = {
     };
     if (store.replica.rows.isFolded(root)) {
       // A check must not unfold the row.
-      slots.home = NO_SLOT;
+      slots.inline = NO_SLOT;
       copyFields(slots, cells.head(root)).forEach((field) => {
         const head = registerOf(slots, field);
         elements.set(`register ${field.name.text}`, subjectOf('register').value(slots, head));

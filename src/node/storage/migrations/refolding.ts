@@ -14,7 +14,7 @@ import { encodeFields } from '../../../crdt/row/row-body.js';
 import { fieldOf } from '../../../crdt/row/row-registers.js';
 import { MAX_ROW_FIELDS } from '../../../crdt/row/row.js';
 import { storeRow } from '../../../crdt/row/stored-row.js';
-import { CHILD, homeOf, INTERNAL, LIVE } from '../../../store/replica/cells/cells.js';
+import { CHILD, inlineSlotOf, INTERNAL, LIVE } from '../../../store/replica/cells/cells.js';
 import type { CellNumbers } from '../../../store/replica/indexes/containers.js';
 import type { Replica } from '../../../store/replica/replica.js';
 import { fitsRow } from '../../../store/writes/elements/row-writes.js';
@@ -65,7 +65,7 @@ function refold(replica: Replica, cell: number): void {
     containers.remove(cell, child);
     cells.drop(child);
   }
-  slots.home = homeOf(cell);
+  slots.inline = inlineSlotOf(cell);
   cells.setHead(cell, storeRow(slots, NO_SLOT, row, /* hasUniformForm */ false));
   changes.touch(cell);
 }

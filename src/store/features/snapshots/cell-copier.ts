@@ -7,7 +7,7 @@ import { NO_SLOT } from '../../../crdt/memory/slots.js';
 import { expiry } from '../../../crdt/scalars/expiry.js';
 import { VersionVector } from '../../../crdt/version-vector.js';
 import type { SnapshotImages } from '../../replica/before-images/snapshot-images.js';
-import { homeOf, NO_PARENT } from '../../replica/cells/cells.js';
+import { inlineSlotOf, NO_PARENT } from '../../replica/cells/cells.js';
 import type { CellNumbers } from '../../replica/indexes/containers.js';
 import type { Replica } from '../../replica/replica.js';
 
@@ -117,7 +117,7 @@ export class CellCopier {
     // Reads that run side by side, or read different elements of a key, copy the same cell.
     if (to.cells.head(newCell) !== NO_SLOT) return;
     // Lets `merge` use the slot inside the new cell's own record (crdt/memory/slots.ts).
-    to.slots.home = homeOf(newCell);
+    to.slots.inline = inlineSlotOf(newCell);
     to.cells.setHead(newCell, to.type(newCell).merge(to.slots, NO_SLOT, EMPTY_CONTEXT, slots, head, EMPTY_CONTEXT));
     to.reindex(newCell);
   }

@@ -157,9 +157,9 @@ export class SnapshotImages {
       segment[cell & SEGMENT_MASK] = copyChain(slots, head, this.#ownSlots) + EMPTY;
       this.bytes += SLOT_BYTES;
     } else {
-      // `slots.home` names a slot inside a cell's record, which the next allocation may use. Clear it, because the
+      // `slots.inline` names a slot inside a cell's record, which the next allocation may use. Clear it, because the
       // image must outlive the state in that record.
-      slots.home = NO_SLOT;
+      slots.inline = NO_SLOT;
       const image = type.clone(slots, head);
       segment[cell & SEGMENT_MASK] = -image;
       this.bytes += OBJECT_BYTES;

@@ -7,7 +7,7 @@
  *   0        META: the length of KEY in bytes (high 16 bits), the tag (8 bits), the flags (low 8 bits); 0 if free
  *   1        FEED_ENTRY: the cell's place in the list of cells by their last change (changes.ts)
  *   2        HEAD: the first slot of the state, which is a chain of slots (crdt/memory/slots.ts)
- *   3 to 7   the *home slot*: room for one of these slots, so that most writes touch only the record. A container
+ *   3 to 7   the *inline slot*: room for one of these slots, so that most writes touch only the record. A container
  *            has no state, and keeps a directory of its first children there (indexes/adjacent-children.ts)
  *   8 to 15  KEY, padded with zeros, so that names of equal length compare word by word. A name over 32 bytes
  *            keeps 28 bytes here, then the address of the rest, the *tail*, in a separate arena (crdt/memory/byte-arena.ts).
@@ -48,9 +48,9 @@ import {
   ACTOR,
   DOT,
   HEAD,
-  HOME,
-  HOME_VALUE,
-  HOME_WORD,
+  INLINE,
+  INLINE_VALUE,
+  INLINE_WORD,
   NEXT,
   RECORD_WORDS,
   recordAt,
@@ -133,7 +133,7 @@ export class Cells {
   rival: number = NO_CELL;
   /** The encoded name, which `find`, `create` and `cellsNamed` refer to. */
   readonly #nameBuffer = new NameBuffer();
-  /** The cell records. They are public because crdt/memory/slots.ts reads and writes the home slots in them. */
+  /** The cell records. They are public because crdt/memory/slots.ts reads and writes the inline slots in them. */
   readonly records: PageTable;
   /** The segments of the records, as Int32 words, and the same memory as Float64 values. */
   readonly #segments: Int32Array[];
@@ -475,8 +475,8 @@ export class Cells {
     segment[base + META] = nameBitsOf(length, parent) | (tag << TAG_SHIFT) | flags;
     segment[base + FEED_ENTRY] = 0;
     segment[base + HEAD] = NO_SLOT;
-    // Mark the home slot as unused, and empty the directory of children, which shares its words.
-    segment[base + HOME_WORD + NEXT] = VACANT;
+    // Mark the inline slot as unused, and empty the directory of children, which shares its words.
+    segment[base + INLINE_WORD + NEXT] = VACANT;
     clearAdjacent(segment, base);
     const wordCount = wordsOf(length);
     const inline = inlineWords(wordCount);
@@ -533,7 +533,7 @@ export class Cells {
     const segment = this.#segments[address >>> RECORDS_BITS] as Int32Array;
     const base = recordAt(address);
     assert(
-      segment[base + HOME_WORD + NEXT] === VACANT && segment[base + HEAD] === NO_SLOT,
+      segment[base + INLINE_WORD + NEXT] === VACANT && segment[base + HEAD] === NO_SLOT,
       'a cell with children has no state',
     );
     this.#childCount++;
@@ -567,11 +567,11 @@ export class Cells {
   }
 
   /**
-   * The fast path of an increment: adds `n` to the sum in the home slot, and stores the dot. It is part of this class
+   * The fast path of an increment: adds `n` to the sum in the inline slot, and stores the dot. It is part of this class
    * because it touches only one record. Returns false without changing anything, unless all of these hold:
    *
    *   - the cell is live, and has none of the flags `obstacles`
-   *   - its state begins with the home slot, and that slot belongs to `actor`
+   *   - its state begins with the inline slot, and that slot belongs to `actor`
    *   - the new sum is within ±`limit`
    */
   incrementInRecord(cell: number, actor: number, dot: number, n: number, limit: number, obstacles: number): boolean {
@@ -579,17 +579,17 @@ export class Cells {
     const words = this.#segments[address >>> RECORDS_BITS] as Int32Array;
     const base = recordAt(address);
     if (((words[base + META] as number) & (LIVE | obstacles)) !== LIVE) return false;
-    // `HOME + cell` is the number of the home slot. The low 16 bits of its ACTOR word are the actor.
-    if (words[base + HEAD] !== HOME + cell) return false;
-    if (((words[base + HOME_WORD + ACTOR] as number) & 0xffff) !== actor) return false;
+    // `INLINE + cell` is the number of the inline slot. The low 16 bits of its ACTOR word are the actor.
+    if (words[base + HEAD] !== INLINE + cell) return false;
+    if (((words[base + INLINE_WORD + ACTOR] as number) & 0xffff) !== actor) return false;
     const values = this.#values[address >>> RECORDS_BITS] as Float64Array;
     // `base` counts Int32 words, so halve it to index the Float64 view.
-    const sum = (values[(base >>> 1) + HOME_VALUE] as number) + n;
+    const sum = (values[(base >>> 1) + INLINE_VALUE] as number) + n;
     if (sum > limit || sum < -limit) return false;
-    values[(base >>> 1) + HOME_VALUE] = sum;
+    values[(base >>> 1) + INLINE_VALUE] = sum;
     // A dot has 48 bits: 32 in a word of their own, and 16 above the actor.
-    words[base + HOME_WORD + DOT] = dot | 0;
-    words[base + HOME_WORD + ACTOR] = ((dot / 0x1_0000_0000) << 16) | actor;
+    words[base + INLINE_WORD + DOT] = dot | 0;
+    words[base + INLINE_WORD + ACTOR] = ((dot / 0x1_0000_0000) << 16) | actor;
     return true;
   }
 
@@ -599,8 +599,8 @@ export class Cells {
     const words = this.#segments[address >>> RECORDS_BITS] as Int32Array;
     const base = recordAt(address);
     if (((words[base + META] as number) & TAG_BITS) !== tag << TAG_SHIFT) return -1;
-    if (words[base + HEAD] !== HOME + cell || words[base + HOME_WORD + NEXT] !== NO_SLOT) return -1;
-    const value = (this.#values[address >>> RECORDS_BITS] as Float64Array)[(base >>> 1) + HOME_VALUE] as number;
+    if (words[base + HEAD] !== INLINE + cell || words[base + INLINE_WORD + NEXT] !== NO_SLOT) return -1;
+    const value = (this.#values[address >>> RECORDS_BITS] as Float64Array)[(base >>> 1) + INLINE_VALUE] as number;
     return value >= FIRST_BLOCK ? value | 0 : -1;
   }
 
@@ -920,9 +920,9 @@ export function isReservedName(key: string): boolean {
   return key.charCodeAt(0) === 0;
 }
 
-/** The number of the cell's home slot. */
-export function homeOf(cell: number): number {
-  return HOME + cell;
+/** The number of the cell's inline slot. */
+export function inlineSlotOf(cell: number): number {
+  return INLINE + cell;
 }
 
 /** The NAME_BITS of a cell with this name. */

@@ -6,9 +6,9 @@
  */
 import {
   HEAD,
-  HOME,
-  HOME_VALUE,
-  HOME_WORD,
+  INLINE,
+  INLINE_VALUE,
+  INLINE_WORD,
   NEXT,
   RECORD_WORDS,
   recordAt,
@@ -75,10 +75,10 @@ export class Prefetcher {
       const at = recordAt(address);
       const head = segment[at + HEAD] as number;
       if (head === NO_SLOT) CONTAINERS[containers++] = address;
-      if (head < HOME) continue;
-      const value = (values[address >>> RECORDS_BITS] as Float64Array)[(at >>> 1) + HOME_VALUE] as number;
+      if (head < INLINE) continue;
+      const value = (values[address >>> RECORDS_BITS] as Float64Array)[(at >>> 1) + INLINE_VALUE] as number;
       if ((((segment[at + META] as number) >>> TAG_SHIFT) & 0xff) === sorted.tag)
-        SCORES[scores++] = segment[at + HOME_WORD + NEXT] as number;
+        SCORES[scores++] = segment[at + INLINE_WORD + NEXT] as number;
       else if (value >= FIRST_BLOCK) BLOCKS[blocks++] = value;
     }
     this.#slots.arena.prefetchBlocks(BLOCKS, blocks);

@@ -34,7 +34,7 @@ import type { Crdt } from '../../../crdt/crdt.js';
 import { actorOfKind, baseKindOf, isActorKind, NO_SLOT, Slots } from '../../../crdt/memory/slots.js';
 import { isScore, numberAt } from '../../../crdt/containers/sorted-slots.js';
 import { VersionVector } from '../../../crdt/version-vector.js';
-import { homeOf } from '../cells/cells.js';
+import { inlineSlotOf } from '../cells/cells.js';
 import { EMPTY_CONTEXT, releaseContent, type RepairOptions, StateJoin } from './repair-join.js';
 import type { Replica } from '../replica.js';
 
@@ -75,7 +75,7 @@ export function repair(
   const { cells, slots } = replica;
   dropImpossible(replica, cell);
   // Required before any change: lets a new slot use the room in the cell's own record.
-  slots.home = homeOf(cell);
+  slots.inline = inlineSlotOf(cell);
   const [type, head] = [replica.type(cell), cells.head(cell)];
   const [mine, theirs] = [lastDotsOf(slots, head), lastDotsOf(otherSlots, otherHead)];
   // Rule 2, from which gauges (`hasIndependentSlots`) are exempt. If the local state knows more, it stays unchanged,

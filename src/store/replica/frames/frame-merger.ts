@@ -30,7 +30,7 @@ import type { ActorTable } from '../../../base/actor.js';
 import type { Crdt } from '../../../crdt/crdt.js';
 import { NO_SLOT, Slots } from '../../../crdt/memory/slots.js';
 import type { VersionVector } from '../../../crdt/version-vector.js';
-import { homeOf, NO_CELL } from '../cells/cells.js';
+import { inlineSlotOf, NO_CELL } from '../cells/cells.js';
 import type { BeforeImages } from '../before-images/before-images.js';
 import { RaisedContexts } from './causal-contexts.js';
 import type { DecodedFrame } from './decoded-frame.js';
@@ -326,7 +326,7 @@ export class FrameMerger implements MergeTarget {
    *
    * `beforeImages.save` normally preserves the unmerged state for all open snapshots. But a snapshot that was opened
    * after the frame was applied must show the merged state. While `mergedOverlay` is set, `save` skips those snapshots.
-   * This method, `adoptHomeSlot` and `removeOmitted` keep it set throughout, because `reindex` calls `save` too.
+   * This method, `adoptInlineSlot` and `removeOmitted` keep it set throughout, because `reindex` calls `save` too.
    */
   mergeFromOverlay(cell: number, context: VersionVector, frame: DecodedFrame, head: number): void {
     const { beforeImages } = this.#replica;
@@ -338,13 +338,13 @@ export class FrameMerger implements MergeTarget {
 
   /**
    * The fast path for a new cell. The staging area has already put the received state, a single slot, into the cell's
-   * *home* slot (the slot within the cell's record). Makes that slot the state, or returns false if the cell needs a
+   * *inline* slot (the slot within the cell's record). Makes that slot the state, or returns false if the cell needs a
    * real merge.
    */
-  adoptHomeSlot(cell: number, context: VersionVector, frame: DecodedFrame): boolean {
+  adoptInlineSlot(cell: number, context: VersionVector, frame: DecodedFrame): boolean {
     const { slots, cells, beforeImages } = this.#replica;
     cells.records.packIfDue();
-    const slot = homeOf(cell);
+    const slot = inlineSlotOf(cell);
     const isNewWrite = slots.dot(slot) > context.get(slots.actor(slot));
     // A real merge is needed if the cell has a local state by now, or if this replica has seen the write before.
     if (cells.head(cell) !== NO_SLOT || !isNewWrite) return false;
@@ -380,8 +380,8 @@ export class FrameMerger implements MergeTarget {
     slots.compact();
     // `type.merge` sets this flag if it adds writes. Returning it with the new head would allocate an object per cell.
     slots.hasNewDots = false;
-    // If the merge needs a new slot, it prefers the home slot, which lies within the cell's own record.
-    slots.home = homeOf(cell);
+    // If the merge needs a new slot, it prefers the inline slot, which lies within the cell's own record.
+    slots.inline = inlineSlotOf(cell);
     const type = this.#replica.type(cell);
     const head = cells.head(cell);
     if (head === NO_SLOT && type.isRebalanced === true) this.counters?.note(cell);
@@ -432,7 +432,7 @@ export class FrameMerger implements MergeTarget {
     if (head === NO_SLOT) return;
     if (this.#replica.type(cell).isRebalanced === true) this.counters?.note(cell);
     beforeImages.save(cell);
-    slots.home = homeOf(cell);
+    slots.inline = inlineSlotOf(cell);
     cells.setHead(cell, this.#replica.type(cell).forget(slots, head, ghostFloor));
     this.#replica.reindex(cell);
     changes.touch(cell);

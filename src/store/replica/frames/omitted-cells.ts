@@ -50,8 +50,9 @@ function wouldLoseContent(replica: Replica, cell: number, floor: VersionVector):
   if (!canBecomeGhost) return true;
   if (type.isGhost(slots, head)) return false;
   // The covered dots may belong to removals rather than to content. To find out, remove them from a copy (`forget`) and
-  // compare the encodings. Clear `home` first, so that the copy is not allocated in the inline slot of a cell's record.
-  slots.home = NO_SLOT;
+  // compare the encodings. Clear `inline` first, so that the copy is not allocated in the inline slot of a cell's
+  // record.
+  slots.inline = NO_SLOT;
   const copy = type.forget(slots, type.clone(slots, head), floor);
   const hasChanged = compareBytes(canonical(type, slots, head), canonical(type, slots, copy)) !== 0;
   type.free(slots, copy);

@@ -38,11 +38,11 @@ export interface MergeTarget {
   /** Merges a received state into the cell. `head` is the first slot of that state in the staging area. */
   mergeFromOverlay(cell: number, context: VersionVector, frame: DecodedFrame, head: number): void;
   /**
-   * The fast path for a state of one slot, which the staging area has already put into the cell's *home* slot (the
+   * The fast path for a state of one slot, which the staging area has already put into the cell's *inline* slot (the
    * inline slot of its record). Makes that slot the state of the cell. Returns false if a real merge is needed: the
    * cell has a state already, or the replica has seen the write and removed it.
    */
-  adoptHomeSlot(cell: number, context: VersionVector, frame: DecodedFrame): boolean;
+  adoptInlineSlot(cell: number, context: VersionVector, frame: DecodedFrame): boolean;
   /** For a cell that a full frame (all cells of its sender) omits: removes the writes that the sender has removed. */
   removeOmitted(cell: number, frame: DecodedFrame): void;
   /** The child cells of a container. */
@@ -233,10 +233,10 @@ export class Overlay {
   #mergeListed(cell: number, context: VersionVector, frame: DecodedFrame, area: StagingArea): void {
     area.load(cell);
     this.#unmerged--;
-    // The usual case: the cell is new here, and its received state already lies in the home slot, its final place.
-    const isAdopted = area.isInHome(cell) && this.#target.adoptHomeSlot(cell, context, frame);
-    // Both `keepInHome` and `takeState` mark the cell as merged, so that `area.has` is false from now on.
-    if (isAdopted) return area.keepInHome(cell);
+    // The usual case: the cell is new here, and its received state already lies in the inline slot, its final place.
+    const isAdopted = area.isInline(cell) && this.#target.adoptInlineSlot(cell, context, frame);
+    // Both `keepInline` and `takeState` mark the cell as merged, so that `area.has` is false from now on.
+    if (isAdopted) return area.keepInline(cell);
     const head = area.takeState(cell);
     this.#target.mergeFromOverlay(cell, context, frame, head);
     area.releaseState(cell, head);

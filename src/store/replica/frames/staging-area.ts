@@ -9,18 +9,18 @@
  * Life cycle:
  *
  *   chunks arrive            `add` for each cell in the frame, which is then *listed*; `pin` for its parent
- *   the frame is complete    for each listed cell, either `keepInHome`, or `takeState` and `releaseState`
+ *   the frame is complete    for each listed cell, either `keepInline`, or `takeState` and `releaseState`
  *   the frame is abandoned   `releaseStates`, until it returns true
  *
  * A state is a chain of slots, and `head` is its first slot (crdt/memory/slots.ts). Received states are decoded into `slots`,
- * a pool apart from the replica's slots. In the replica, each cell has room for one slot inline, its *home* slot. Each
+ * a pool apart from the replica's slots. In the replica, each cell has room for one slot, its *inline* slot. Each
  * cell has an *entry* here, which shows where its received state is:
  *
  *   UNLISTED          the frame does not contain the cell
  *   head + 1          the state begins at `head`, in the slots of the staging area
- *   IN_HOME           the state is one slot, and already lies in the home slot. The cell has no head until the frame is
+ *   IN_CELL           the state is one slot, and already lies in the inline slot. The cell has no head until the frame is
  *                     merged, so no reader sees it. This is the usual case, because most cells are new here
- *   IN_HOME_WHOLE     the same, for a state that is marked as complete, and not a delta (`IS_WHOLE` in chain-codec.ts)
+ *   IN_CELL_WHOLE     the same, for a state that is marked as complete, and not a delta (`IS_WHOLE` in chain-codec.ts)
  *   PACKED − n        the state is number n of the packed states (packed-states.ts)
  *   MERGED            the state has been merged
  *
@@ -38,7 +38,7 @@ import { IS_WHOLE, isSentWhole } from '../../../crdt/merge/chain-codec.js';
 import { VACANT } from '../../../crdt/memory/slot-layout.js';
 import { CELL, NO_SLOT, type Slots } from '../../../crdt/memory/slots.js';
 import { VersionVector } from '../../../crdt/version-vector.js';
-import { homeOf } from '../cells/cells.js';
+import { inlineSlotOf } from '../cells/cells.js';
 import { isPackable } from '../paging/packed-state.js';
 import type { Pager } from '../paging/pager.js';
 import { PackedStates } from './packed-states.js';
@@ -54,8 +54,8 @@ export const SEGMENT_CELLS: number = MASK + 1;
 // The entries that the header lists. Entries above 0 are `head + 1` (`entryOfState`).
 const UNLISTED = 0;
 const MERGED = -1;
-const IN_HOME = -2;
-const IN_HOME_WHOLE = -3;
+const IN_CELL = -2;
+const IN_CELL_WHOLE = -3;
 const PACKED = -4;
 /** More would not fit into an entry. */
 const MAX_PACKED_STATES = 2 ** 30;
@@ -114,7 +114,7 @@ export class StagingArea {
     if (isFurtherPart) return this.#setEntry(cell, entryOfState(this.#joinParts(cell, headIn(previousEntry), head)));
     if (isUnmerged(previousEntry)) this.#discardState(cell, previousEntry);
     else this.unmerged++;
-    const entry = this.#tryMoveToHome(cell, head);
+    const entry = this.#tryMoveInline(cell, head);
     this.#setEntry(cell, mayPack && isInSlots(entry) ? this.#tryPack(cell, head) : entry);
   }
 
@@ -227,13 +227,13 @@ export class StagingArea {
     return segment === undefined ? UNLISTED : (segment[cell & MASK] as number);
   }
 
-  /** Whether the state of the cell is in its home slot. */
-  isInHome(cell: number): boolean {
-    return isInHome(this.#entryOf(cell));
+  /** Whether the state of the cell is in its inline slot. */
+  isInline(cell: number): boolean {
+    return isInline(this.#entryOf(cell));
   }
 
-  /** Marks the cell as merged. The caller has made the home slot the cell's state, so there is nothing to release. */
-  keepInHome(cell: number): void {
+  /** Marks the cell as merged. The caller has made the inline slot the cell's state, so there is nothing to release. */
+  keepInline(cell: number): void {
     this.unmerged--;
     this.#setEntry(cell, MERGED);
   }
@@ -244,7 +244,7 @@ export class StagingArea {
    */
   takeState(cell: number): number {
     const entry = this.#entryOf(cell);
-    const head = isInHome(entry) ? this.#moveFromHome(cell, entry) : this.#headOf(entry);
+    const head = isInline(entry) ? this.#moveFromInline(cell, entry) : this.#headOf(entry);
     this.unmerged--;
     this.#setEntry(cell, MERGED);
     return head;
@@ -256,10 +256,10 @@ export class StagingArea {
   }
 
   /**
-   * Moves a state into the home slot of its cell, if the state is one slot and the home slot is free. Returns the entry
-   * of the cell.
+   * Moves a state into the inline slot of its cell, if the state is one slot and the inline slot is free. Returns the
+   * entry of the cell.
    */
-  #tryMoveToHome(cell: number, head: number): number {
+  #tryMoveInline(cell: number, head: number): number {
     const { slots } = this;
     const { cells, slots: replicaSlots } = this.#replica;
     // The IS_WHOLE mark is an additional slot in front, which does not count.
@@ -271,28 +271,33 @@ export class StagingArea {
     // The slot can go to its final place only if a merge into an empty cell would keep it unchanged.
     if (this.#replica.type(cell).isSlotKept?.(value) !== true) return entryOfState(head);
     cells.records.packIfDue();
-    const isHomeFree = cells.records.word(cell, HEAD) === NO_SLOT && replicaSlots.next(homeOf(cell)) === VACANT;
-    if (!isHomeFree) return entryOfState(head);
-    // Setting `home` makes `push` allocate exactly that slot.
-    replicaSlots.home = homeOf(cell);
+    const isInlineFree = cells.records.word(cell, HEAD) === NO_SLOT && replicaSlots.next(inlineSlotOf(cell)) === VACANT;
+    if (!isInlineFree) return entryOfState(head);
+    // Setting `inline` makes `push` allocate exactly that slot.
+    replicaSlots.inline = inlineSlotOf(cell);
     replicaSlots.push(NO_SLOT, slots.actor(slot), slots.dot(slot), value);
     slots.freeChain(head);
-    return isWhole ? IN_HOME_WHOLE : IN_HOME;
+    return isWhole ? IN_CELL_WHOLE : IN_CELL;
   }
 
-  /** Moves a state from the home slot back into the staging area, for an ordinary merge. Returns its head. */
-  #moveFromHome(cell: number, entry: number): number {
+  /** Moves a state from the inline slot back into the staging area, for an ordinary merge. Returns its head. */
+  #moveFromInline(cell: number, entry: number): number {
     const { slots: replicaSlots } = this.#replica;
-    const home = homeOf(cell);
-    const head = this.slots.push(NO_SLOT, replicaSlots.actor(home), replicaSlots.dot(home), replicaSlots.value(home));
-    replicaSlots.freeChain(home);
-    // Restore the IS_WHOLE mark that `#tryMoveToHome` stripped. It has the pseudo-actor CELL, and the dot 0.
-    return entry === IN_HOME_WHOLE ? this.slots.push(head, CELL, 0, IS_WHOLE) : head;
+    const inline = inlineSlotOf(cell);
+    const head = this.slots.push(
+      NO_SLOT,
+      replicaSlots.actor(inline),
+      replicaSlots.dot(inline),
+      replicaSlots.value(inline),
+    );
+    replicaSlots.freeChain(inline);
+    // Restore the IS_WHOLE mark that `#tryMoveInline` stripped. It has the pseudo-actor CELL, and the dot 0.
+    return entry === IN_CELL_WHOLE ? this.slots.push(head, CELL, 0, IS_WHOLE) : head;
   }
 
   /** Frees a received state that will not be merged, wherever it is stored. */
   #discardState(cell: number, entry: number): void {
-    if (isInHome(entry)) this.#replica.slots.freeChain(homeOf(cell));
+    if (isInline(entry)) this.#replica.slots.freeChain(inlineSlotOf(cell));
     else this.releaseState(cell, this.#headOf(entry));
   }
 
@@ -365,6 +370,6 @@ function isInSlots(entry: number): boolean {
   return entry > 0;
 }
 
-function isInHome(entry: number): boolean {
-  return entry === IN_HOME || entry === IN_HOME_WHOLE;
+function isInline(entry: number): boolean {
+  return entry === IN_CELL || entry === IN_CELL_WHOLE;
 }

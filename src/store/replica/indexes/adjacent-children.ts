@@ -6,8 +6,8 @@
  *
  * Instead, the parent's *record* (its 64 bytes in the cell table) has one byte for each distance: a *fingerprint* of
  * the child's name, or 0 if the cell at that distance is not its child. Byte 0 is 1 if the container has ever had a
- * child in the hash index. These 16 bytes occupy the *home slot*, the part of a record in which other cells keep their
- * state (crdt/memory/slot-layout.ts). A container has no state, so that space is free.
+ * child in the hash index. These 16 bytes occupy the *inline slot*, the part of a record in which other cells keep
+ * their state (crdt/memory/slot-layout.ts). A container has no state, so that space is free.
  *
  * Example: the map in cell 20 has fields in the cells 21, 22 and 500. Cell 23 belongs to another key.
  *
@@ -21,7 +21,7 @@
  * Source: the control bytes of Swiss tables (Abseil, 2017).
  */
 import { zeroBytes } from '../../../base/bits.js';
-import { HOME_WORD } from '../../../crdt/memory/slot-layout.js';
+import { INLINE_WORD } from '../../../crdt/memory/slot-layout.js';
 
 const MAX_DISTANCE = 15;
 /** The 16 bytes are stored in this many Int32 words. */
@@ -78,9 +78,9 @@ function setByte(words: Int32Array, record: number, byte: number, value: number)
 }
 
 /**
- * The index in `words` of the i-th word of fingerprints. They use the words 0, 1, 3 and 4 of the home slot. Word 2, the
- * slot's NEXT pointer, is skipped, because it must keep marking the slot as vacant.
+ * The index in `words` of the i-th word of fingerprints. They use the words 0, 1, 3 and 4 of the inline slot. Word 2,
+ * the slot's NEXT pointer, is skipped, because it must keep marking the slot as vacant.
  */
 function wordAt(record: number, i: number): number {
-  return record + HOME_WORD + i + (i >>> 1);
+  return record + INLINE_WORD + i + (i >>> 1);
 }

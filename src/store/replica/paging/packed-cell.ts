@@ -3,7 +3,7 @@ import type { Crdt } from '../../../crdt/crdt.js';
 import { typeOfTag } from '../../../crdt/registry.js';
 import {
   HEAD,
-  HOME_WORD,
+  INLINE_WORD,
   NEXT,
   RECORD_WORDS,
   recordAt,
@@ -11,7 +11,7 @@ import {
   VACANT,
 } from '../../../crdt/memory/slot-layout.js';
 import { NO_SLOT, type Slots } from '../../../crdt/memory/slots.js';
-import { type Cells, CHILD, homeOf, KEY, LENGTH_SHIFT, META, TAG_SHIFT, TAIL } from '../cells/cells.js';
+import { type Cells, CHILD, inlineSlotOf, KEY, LENGTH_SHIFT, META, TAG_SHIFT, TAIL } from '../cells/cells.js';
 import type { CellTable } from '../indexes/cell-table.js';
 import { isPackable, packState, STATE_LANES, unpackState } from './packed-state.js';
 import type { DeltaReader, DeltaWriter } from './word-deltas.js';
@@ -42,7 +42,7 @@ export function packCell(cells: Cells, slots: Slots, cell: number, w: DeltaWrite
     (meta & CHILD) !== 0 &&
     w.length < FULL_PAGE_BYTES &&
     isPackable(type, slots, head) &&
-    !isHomeLent(slots, cell, head);
+    !isInlineLent(slots, cell, head);
   w.put(lane + HAS_STATE, hasState ? 1 : 0);
   if (hasState) packState(type, slots, head, w);
   const first = hasState ? KEY : HEAD;
@@ -62,7 +62,7 @@ export function unpackCell(cells: Cells, slots: Slots, cell: number, r: DeltaRea
   const at = recordAt(address);
   const meta = words[at + META] as number;
   const lane = firstLane(meta);
-  words[at + HOME_WORD + NEXT] = VACANT;
+  words[at + INLINE_WORD + NEXT] = VACANT;
   if (meta === 0) {
     words[at + HEAD] = NO_SLOT;
     return;
@@ -85,10 +85,10 @@ function firstLane(meta: number): number {
   return (meta & CHILD) === 0 ? STATE_LANES : STATE_LANES + CELL_LANES;
 }
 
-/** Whether the home slot has a staged state (frames/staging-area.ts) instead of a part of the cell's own. */
-function isHomeLent(slots: Slots, cell: number, head: number): boolean {
-  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (slot === homeOf(cell)) return false;
-  return slots.next(homeOf(cell)) !== VACANT;
+/** Whether the inline slot has a staged state (frames/staging-area.ts) instead of a part of the cell's own. */
+function isInlineLent(slots: Slots, cell: number, head: number): boolean {
+  for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) if (slot === inlineSlotOf(cell)) return false;
+  return slots.next(inlineSlotOf(cell)) !== VACANT;
 }
 
 function endOfName(meta: number): number {

@@ -8,7 +8,7 @@
  */
 import { HEADER_WORDS, OFFSET_MASK } from '../../../crdt/memory/arena-segments.js';
 import { type Crdt, FIRST_REGISTERED_TAG } from '../../../crdt/crdt.js';
-import { HOME } from '../../../crdt/memory/slot-layout.js';
+import { INLINE } from '../../../crdt/memory/slot-layout.js';
 import { FIRST_BLOCK, isBaseKind, NO_SLOT, type Slots } from '../../../crdt/memory/slots.js';
 import type { DeltaReader, DeltaWriter } from './word-deltas.js';
 
@@ -29,7 +29,7 @@ export const MAX_STATE_BYTES: number = Math.ceil(STATE_LANES * 4.25);
 
 /** A form has these flags, and above them the length of the value. Without a pair or a value, it has a number. */
 const IS_HEAD = 1;
-const IS_HOME = 2;
+const IS_INLINE = 2;
 const HAS_PAIR = 4;
 const LENGTH_SHIFT = 3;
 
@@ -51,7 +51,8 @@ export function packState({ content }: Crdt, slots: Slots, head: number, w: Delt
   for (let lane = 0; count > 0; lane += SLOT_LANES) {
     const slot = CHAIN[--count] as number;
     const { actor: kind, dot, value } = slots.load(slot);
-    const form = takeContent(content, slots, value, kind) | (count === 0 ? IS_HEAD : 0) | (slot >= HOME ? IS_HOME : 0);
+    const form =
+      takeContent(content, slots, value, kind) | (count === 0 ? IS_HEAD : 0) | (slot >= INLINE ? IS_INLINE : 0);
     w.put(lane + FORM, form);
     w.put(lane + KIND, ((dot / TWO_32) << 16) | kind);
     w.put(lane + DOT, dot | 0);
@@ -60,20 +61,20 @@ export function packState({ content }: Crdt, slots: Slots, head: number, w: Delt
   slots.freePacked(head);
 }
 
-/** Returns the head of the state. @param owner its cell, whose home slot must be vacant; or NO_OWNER */
+/** Returns the head of the state. @param owner its cell, whose inline slot must be vacant; or NO_OWNER */
 export function unpackState(slots: Slots, owner: number, r: DeltaReader): number {
   // A fault can interrupt the change of another cell.
-  const { home } = slots;
+  const { inline } = slots;
   let head = NO_SLOT;
   for (let lane = 0, form = 0; (form & IS_HEAD) === 0; lane += SLOT_LANES) {
     form = r.get(lane + FORM);
     const kind = r.get(lane + KIND);
     const dot = (r.get(lane + DOT) >>> 0) + (kind >>> 16) * TWO_32;
     r.getRun(lane + CONTENT, WORDS, 0, wordsOf(form));
-    slots.home = (form & IS_HOME) === 0 ? NO_SLOT : HOME + owner;
+    slots.inline = (form & IS_INLINE) === 0 ? NO_SLOT : INLINE + owner;
     head = slots.push(head, kind & 0xffff, dot, storeContent(slots, owner, form));
   }
-  slots.home = home;
+  slots.inline = inline;
   return head;
 }
 

@@ -20,7 +20,7 @@ import { copyFields, registerOf } from '../../../crdt/row/row-registers.js';
 import { MAX_ROW_FIELDS } from '../../../crdt/row/row.js';
 import { isUniform, liveCountOf, loadFields, loadRow, openBlock, widthOf } from '../../../crdt/row/stored-row.js';
 import { isSameShape } from '../../../crdt/row/uniform-codec.js';
-import { homeOf, LIVE } from '../cells/cells.js';
+import { inlineSlotOf, LIVE } from '../cells/cells.js';
 import type { KeyBirths } from '../indexes/key-births.js';
 import type { ReplicaCore } from '../replica-core.js';
 import { RowPolicy } from './row-policy.js';
@@ -125,7 +125,7 @@ export class Rows {
     const { beforeImages, cells, containers, ghosts, keyBirths, overlay, slots } = this.#replica;
     assert(containers.size(cell) === 0, 'a folded map has no child cells');
     const fields = copyFields(slots, cells.head(cell));
-    const { home } = slots;
+    const { inline } = slots;
     this.noteEnd(cell);
     this.policy.noteUnfolded((fields[0] as Field).name.text);
     beforeImages.save(cell);
@@ -137,13 +137,13 @@ export class Rows {
       keyBirths.inherit(field, cell);
       overlay?.exempt(field);
       beforeImages.save(field);
-      slots.home = homeOf(field);
+      slots.inline = inlineSlotOf(field);
       cells.setHead(field, registerOf(slots, folded));
       containers.add(cell, field);
       if (isLive) containers.setLive(cell, field, true);
       else ghosts.addIfGhost(field);
     });
-    slots.home = home;
+    slots.inline = inline;
   }
 
   noteEnd(cell: number): void {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { ActorTable } from '../../../../src/base/actor.js';
-import { HOME } from '../../../../src/crdt/memory/slot-layout.js';
+import { INLINE } from '../../../../src/crdt/memory/slot-layout.js';
 import { Slots } from '../../../../src/crdt/memory/slots.js';
-import { Cells, homeOf } from '../../../../src/store/replica/cells/cells.js';
+import { Cells, inlineSlotOf } from '../../../../src/store/replica/cells/cells.js';
 import { Engine } from '../../../../src/store/engine.js';
 
 function records(): { cells: Cells; slots: Slots; make: (name: string) => number } {
@@ -23,11 +23,11 @@ describe('the slot within a cell record', () => {
   it('holds the first slot of the cell only', () => {
     const { slots, make } = records();
     const cell = make('key');
-    slots.home = homeOf(cell);
+    slots.inline = inlineSlotOf(cell);
     const first = slots.push(0, 1, 5, 0.5);
     const second = slots.insert(first, 2, 2 ** 40, -3);
-    expect([first, second]).toEqual([homeOf(cell), homeOf(cell)]);
-    expect(slots.next(first)).toBeLessThan(HOME);
+    expect([first, second]).toEqual([inlineSlotOf(cell), inlineSlotOf(cell)]);
+    expect(slots.next(first)).toBeLessThan(INLINE);
     expect(chain(slots, first)).toEqual([
       [1, 5, 0.5],
       [2, 2 ** 40, -3],
@@ -37,10 +37,10 @@ describe('the slot within a cell record', () => {
   it('is vacated for a new first slot', () => {
     const { slots, make } = records();
     const cell = make('key');
-    slots.home = homeOf(cell);
+    slots.inline = inlineSlotOf(cell);
     const theirs = slots.insert(slots.push(0, 7, 70, 700), 8, 80, 800);
-    const head = slots.pushHome(theirs, 0, 1, 1);
-    expect(head).toBe(homeOf(cell));
+    const head = slots.pushInline(theirs, 0, 1, 1);
+    expect(head).toBe(inlineSlotOf(cell));
     expect(chain(slots, head)).toEqual([
       [0, 1, 1],
       [7, 70, 700],
@@ -51,20 +51,20 @@ describe('the slot within a cell record', () => {
   it('is free again when its slot is released', () => {
     const { slots, make } = records();
     const cell = make('key');
-    slots.home = homeOf(cell);
+    slots.inline = inlineSlotOf(cell);
     const head = slots.push(slots.push(0, 1, 1, 1), 2, 2, 2);
-    expect(head).toBeLessThan(HOME);
-    const rest = slots.remove(head, homeOf(cell));
+    expect(head).toBeLessThan(INLINE);
+    const rest = slots.remove(head, inlineSlotOf(cell));
     expect(chain(slots, rest)).toEqual([[2, 2, 2]]);
-    expect(slots.push(rest, 3, 3, 3)).toBe(homeOf(cell));
-    slots.freeChain(homeOf(cell));
-    expect(slots.push(0, 4, 4, 4)).toBe(homeOf(cell));
+    expect(slots.push(rest, 3, 3, 3)).toBe(inlineSlotOf(cell));
+    slots.freeChain(inlineSlotOf(cell));
+    expect(slots.push(0, 4, 4, 4)).toBe(inlineSlotOf(cell));
   });
 
   it('keeps its position while a hundred thousand cells are created', () => {
     const { cells, slots, make } = records();
     const heads = Array.from({ length: 100_000 }, (_, i) => {
-      slots.home = homeOf(make(`key:${i}`));
+      slots.inline = inlineSlotOf(make(`key:${i}`));
       return slots.push(0, i % 1000, i, i / 2);
     });
     expect(heads.every((head, i) => slots.dot(head) === i && slots.value(head) === i / 2)).toBe(true);
