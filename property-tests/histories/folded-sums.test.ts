@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
 import { finish } from '../../src/base/steps.js';
-import { SUMS_PREFIX } from '../../src/store/replica/indexes/session-entries.js';
+import { SUMS_PREFIX } from '../../src/store/data-types/counters/session-entries.js';
 import { Engine } from '../../src/store/engine.js';
 import { extent } from '../runs.js';
 import { replicate, translate } from '../store/exchange.js';

@@ -9,7 +9,7 @@
  */
 import { INTERNAL, LIVE } from '../../store/replica/cells/cells.js';
 import type { Engine } from '../../store/engine.js';
-import { SUMS_PREFIX } from '../../store/replica/indexes/session-entries.js';
+import { SUMS_PREFIX } from '../../store/data-types/counters/session-entries.js';
 import { SESSION_PREFIX, type StoredSession } from '../../store/features/ids/sessions/stored-session.js';
 import { RESERVED } from '../../store/replica/reserved-names.js';
 

@@ -9,7 +9,7 @@ import { type Access, checkCount } from '../../writes/access.js';
 import { NO_CELL, WATCHED } from '../../replica/cells/cells.js';
 import type { Counter } from '../handles/counter.js';
 import { SessionSums } from '../handles/session-sums.js';
-import { counterOfSums } from '../../replica/indexes/session-entries.js';
+import { counterOfSums } from './session-entries.js';
 import { isPastExpiry } from '../expiry/key-expiry.js';
 
 /** The sum of a session's increments up to its write with the number `write`. */

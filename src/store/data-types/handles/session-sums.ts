@@ -46,7 +46,7 @@ import {
   type SessionEntry,
   sessionOf,
   sumsName,
-} from '../../replica/indexes/session-entries.js';
+} from '../counters/session-entries.js';
 import { ContainerHandle } from './container.js';
 import { assignValue } from '../../writes/elements/cell-writes.js';
 

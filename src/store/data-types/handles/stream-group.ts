@@ -39,7 +39,7 @@ import { checkId, isNewEntry, type ReserveRoom, StreamCells, type StreamEntry } 
 import { putItem } from '../../writes/elements/element-writes.js';
 import { SMALL_ELEMENT_BYTES } from '../../../base/limits.js';
 import { temporaryUtf8 } from '../../../base/temporary-utf8.js';
-import { PendingIndex, type PendingSource } from '../../replica/indexes/pending-index.js';
+import { PendingIndex, type PendingSource } from './pending-index.js';
 import type { Listing } from './listing.js';
 
 /** An entry that was delivered and not acknowledged. */

@@ -16,7 +16,7 @@ import { DEFAULT_KEEP_MS } from '../../../base/limits.js';
 import { ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
 import { dataTypeOf } from '../../data-types/data-type.js';
 import { LIVE } from '../../replica/cells/cells.js';
-import { sumsName } from '../../replica/indexes/session-entries.js';
+import { sumsName } from '../../data-types/counters/session-entries.js';
 import type { Access } from '../../writes/access.js';
 import { actorNamed, nameOfActor } from '../ids/repairs/executions.js';
 import { wasDeletedWithPrefix } from './deleted-prefixes.js';

@@ -40,7 +40,7 @@ import type { UnadoptedTime } from '../../replica/deadlines/expiry-index.js';
 import { timeLeft } from '../../data-types/expiry/key-expiry.js';
 import { movedSharesName } from '../../data-types/handles/moved-shares.js';
 import { Replica } from '../../replica/replica.js';
-import { sumsName } from '../../replica/indexes/session-entries.js';
+import { sumsName } from '../../data-types/counters/session-entries.js';
 import { scaleName } from '../../replica/indexes/scale-conflicts.js';
 import { writeToken, type Past } from '../../replica/tokens/session-token.js';
 import { versionOf } from '../../writes/key-version.js';

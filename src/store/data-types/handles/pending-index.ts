@@ -8,11 +8,11 @@
  * Cost: about 25 bytes per pending entry, outside the heap.
  */
 import { METADATA_BYTE } from '../../../crdt/containers/stream.js';
-import type { Cells } from '../cells/cells.js';
-import { CellSet } from './cell-set.js';
-import { CellTable } from './cell-table.js';
-import type { OrderTree } from './order-tree.js';
-import { OrderTrees } from './order-trees.js';
+import type { Cells } from '../../replica/cells/cells.js';
+import { CellSet } from '../../replica/indexes/cell-set.js';
+import { CellTable } from '../../replica/indexes/cell-table.js';
+import type { OrderTree } from '../../replica/indexes/order-tree.js';
+import { OrderTrees } from '../../replica/indexes/order-trees.js';
 
 /** The values of `#owners` that are not the number of a consumer. */
 const NOT_LISTED = 0;

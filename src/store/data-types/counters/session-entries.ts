@@ -15,7 +15,7 @@
  */
 import * as registers from '../../../crdt/register/register.js';
 import type { Slots } from '../../../crdt/memory/slots.js';
-import { RESERVED, reservedKey } from '../reserved-names.js';
+import { RESERVED, reservedKey } from '../../replica/reserved-names.js';
 
 export interface SessionEntry {
   /** The sequence number of the session's last write to the counter, and the sum of its increments up to that write. */
