@@ -15,6 +15,7 @@ import { ManualTimers } from '../../test/node/manual-timers.js';
 import { closeSessionsPromptly } from '../../test/node/service/prompt-closing.js';
 import { EPOCH_MS, Lab, type LabNode } from '../../test/sync/lab.js';
 import { extent, seeds } from '../runs.js';
+import { SessionTotals } from '../../src/store/data-types/counters/session-totals.js';
 
 const NAMES = ['x', 'y', 'z'];
 const KEYS = ['calls', 'seconds'];
@@ -184,7 +185,7 @@ class World {
         const value = node.store.counter(key).value();
         if (value !== count) throw new Error(`${replica.node} shows ${value} ${key} instead of ${count}`);
       }
-      if (replica.sessionSums.size > 0) throw new Error(`${replica.node} still has sums of sessions`);
+      if (replica.parts.of(SessionTotals).byMap.size > 0) throw new Error(`${replica.node} still has sums of sessions`);
     }
   }
 

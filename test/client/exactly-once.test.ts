@@ -9,6 +9,7 @@ import { engineOf } from '../../src/store/engine.js';
 import { aClient, aNode, atTheEnd, holdMessages, urlOf } from '../node/nodes.js';
 import { threeRegions } from '../node/regions.js';
 import { aClientAt, Wire } from './wire.js';
+import { SessionTotals } from '../../src/store/data-types/counters/session-totals.js';
 
 /** Two regions that are not connected, and a client of the first one. */
 async function setUp(): Promise<{ us: MerganserNode; eu: MerganserNode; wire: Wire; db: Database }> {
@@ -149,7 +150,8 @@ describe('with exactlyOnce, increments', () => {
     await connectRegions(us, eu);
     await db.counter('calls').increment(5);
     await db.close();
-    const remains = (): number[] => [us, eu].map(({ store }) => engineOf(store).replica.sessionSums.size);
+    const remains = (): number[] =>
+      [us, eu].map(({ store }) => engineOf(store).replica.parts.of(SessionTotals).byMap.size);
     await expect.poll(remains).toEqual([0, 0]);
     expect([us, eu].map(({ store }) => store.counter('calls').value())).toEqual([5, 5]);
   });

@@ -40,9 +40,7 @@ import { NEVER } from '../../base/expiry-time.js';
 import { HybridClock } from '../../base/hlc.js';
 import { type Crdt, FIRST_REGISTERED_TAG } from '../../crdt/crdt.js';
 import { expiry } from '../../crdt/scalars/expiry.js';
-import { map } from '../../crdt/containers/map.js';
 import { isContainerCell } from '../../crdt/nesting.js';
-import { register } from '../../crdt/register/register.js';
 import { typeOfTag } from '../../crdt/registry.js';
 import { NO_SLOT, Slots } from '../../crdt/memory/slots.js';
 import { VersionVector } from '../../crdt/version-vector.js';
@@ -66,10 +64,8 @@ import { FrameMerger } from './frames/frame-merger.js';
 import type { Overlay } from './frames/overlay.js';
 import { checkCapacity } from './cells/capacity.js';
 import { ScaleConflicts } from './indexes/scale-conflicts.js';
-import { contributionOf, isSumsName, readEntry, SessionTotal } from '../data-types/counters/session-entries.js';
 import type { DecodedFrame } from './frames/decoded-frame.js';
 import { StringEdits } from './changes/string-edits.js';
-import type { PendingIndex } from '../data-types/handles/pending-index.js';
 import { OrderTrees } from './indexes/order-trees.js';
 import { Pager } from './paging/pager.js';
 import { RecordColumn } from './paging/record-column.js';
@@ -141,8 +137,6 @@ export class Replica {
   /** Sorted indexes of members, by score or name. */
   readonly orderTrees: OrderTrees;
   readonly stringEdits: StringEdits = new StringEdits();
-  /** Created by the first read that needs it. */
-  pendingIndex: PendingIndex | undefined;
   /** All keys of users, by name. */
   readonly keyOrder: KeyOrder;
   /** All reserved keys, by name. */
@@ -162,11 +156,6 @@ export class Replica {
   readonly scaleConflicts: ScaleConflicts = new ScaleConflicts();
   /** Tags of the application-defined types that have had keys here since the start (sync/membership/known-types.ts). */
   readonly usedCustomTypes: number[] = [];
-  /**
-   * The increments of client sessions with `exactlyOnce` are stored beside their counter, in a reserved map
-   * (handles/session-sums.ts). Cell of such a map → sum of its entries.
-   */
-  readonly sessionSums: Map<number, SessionTotal> = new Map();
 
   // Removed cells, and cells from other replicas.
 
@@ -183,6 +172,15 @@ export class Replica {
   readonly parts: Parts<Replica> = new Parts<Replica>(this);
   /** Called by `reindex` with an element or field, and whether it is live now. Its flags are not updated yet. */
   readonly onChildChange: TypeObservers<boolean> = new TypeObservers();
+  /**
+   * By container: called like `onChildChange`, and also for the overwrites that skip `reindex` elsewhere. For indexes of
+   * the values of children.
+   */
+  readonly containerObservers: Map<number, (container: number, child: number, isLive: boolean) => void> = new Map();
+  /** The indexes of features that count towards `bytes`. */
+  readonly furtherIndexes: { readonly bytes: number }[] = [];
+  /** Called with each new cell under a reserved name. */
+  readonly onReservedCreation: Set<(cell: number) => void> = new Set();
   /** Called with a cell into which a frame was merged, and whether that brought writes which the cell lacked. */
   readonly onMerge: TypeObservers<boolean> = new TypeObservers();
   /** Called with cells that are about to be released: their state is gone, their names still exist. */
@@ -245,9 +243,6 @@ export class Replica {
     this.clock = new HybridClock(this.moment.now);
     this.expiryIndex = new ExpiryIndex(this, this.moment.now);
     this.beforeImages = new BeforeImages(this);
-    this.onDrop.add((dropped) => {
-      if (this.sessionSums.size > 0) for (const cell of dropped) this.sessionSums.delete(cell);
-    });
     const self = this.actors.intern(options.node, options.incarnation);
     assert(self === this.self, 'the first actor is the one that this process began');
     this.vv.set(this.self, 0);
@@ -258,7 +253,8 @@ export class Replica {
     const { cells, slots, changes, containers, expiryIndex, orderTrees } = this;
     const expiryBytes = expiryIndex.bytes + this.keyBirths.bytes;
     const cellBytes = cells.bytes + this.pager.packed.bytes;
-    const orderBytes = orderTrees.bytes + (this.pendingIndex?.bytes ?? 0);
+    let orderBytes = orderTrees.bytes;
+    for (const index of this.furtherIndexes) orderBytes += index.bytes;
     return cellBytes + slots.bytes + changes.bytes + containers.bytes + expiryBytes + orderBytes;
   }
 
@@ -359,9 +355,7 @@ export class Replica {
     const cell = this.cells.create(tag, length, parent, isInternal ? INTERNAL : 0);
     if (isInternal) for (const notify of this.onReservedChange) notify(cell);
     if (rival !== NO_CELL) this.#linkExpiryAndMarkContested(this.cells.cellsNamed(length, parent));
-    // Start a running total if the cell is a map of `exactlyOnce` increments (see `sessionSums`).
-    if (isInternal && tag === map.tag && isSumsName(this.cells.name(cell)))
-      this.sessionSums.set(cell, new SessionTotal());
+    if (isInternal) for (const notify of this.onReservedCreation) notify(cell);
     this.keyBirths.note(cell);
     if (!isKey) this.containers.add(parent, cell);
     // A large frame that is not merged yet may contain a state for the new cell.
@@ -403,13 +397,12 @@ export class Replica {
     const isChild = (flags & CHILD) !== 0;
     if (isChild) this.onChildChange.notify(type.tag, cell, isLive);
     // Move a member of a sorted container to the position of its score. Undefined removes it from the order.
-    if (isChild && type.score !== undefined) {
+    if (isChild && type.score !== undefined)
+      this.orderTrees.update(this.cells.parent(cell), cell, isLive ? type.score(this.slots, head) : undefined);
+    if (isChild && this.containerObservers.size > 0) {
       const parent = this.cells.parent(cell);
-      this.orderTrees.update(parent, cell, isLive ? type.score(this.slots, head) : undefined);
-      this.pendingIndex?.note(parent, cell, isLive);
+      this.containerObservers.get(parent)?.(parent, cell, isLive);
     }
-    // The entries of session sums are register fields of a reserved map.
-    if (isChild && this.sessionSums.size > 0 && type.tag === register.tag) this.#updateSessionSum(cell, head, isLive);
     const createdKey = isLive === wasLive ? NO_CELL : this.#setLive(cell, flags, isLive);
     if ((flags & INTERNAL) !== 0) {
       // The scale of a counter is stored under a reserved key, so this change may begin or end a conflict.
@@ -439,12 +432,6 @@ export class Replica {
     const time = head === NO_SLOT ? NEVER : type.expiry.time(this.slots, head);
     const hadExpiry = this.cells.hasFlag(cell, EXPIRES);
     if (time !== NEVER || hadExpiry || type === expiry) this.expiryIndex.update(cell, time);
-  }
-
-  /** If the field is a session's entry in one of the maps of `sessionSums`, updates the total of that map. */
-  #updateSessionSum(field: number, head: number, isLive: boolean): void {
-    const total = this.sessionSums.get(this.cells.parent(field));
-    total?.update(field, isLive ? contributionOf(readEntry(this.slots, head)) : 0);
   }
 
   /**

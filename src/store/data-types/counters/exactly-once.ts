@@ -11,6 +11,7 @@ import type { Counter } from '../handles/counter.js';
 import { SessionSums } from '../handles/session-sums.js';
 import { counterOfSums } from './session-entries.js';
 import { isPastExpiry } from '../expiry/key-expiry.js';
+import { SessionTotals } from './session-totals.js';
 
 /** The sum of a session's increments up to its write with the number `write`. */
 interface ReportedSum {
@@ -79,7 +80,8 @@ function changeSums(access: Access, counter: Counter, session: string, change: (
  * reset that has missed a fold has then arrived.
  */
 export function* takeOverSums(access: Access, session: string): Steps<boolean> {
-  const { cells, sessionSums } = access.replica;
+  const { cells, parts } = access.replica;
+  const sessionSums = parts.of(SessionTotals).byMap;
   let isComplete = true;
   let count = 0;
   for (const sumsCell of sessionSums.keys()) {

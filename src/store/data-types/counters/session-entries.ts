@@ -6,8 +6,8 @@
  * Example: the entry "9 30 4 10" means that the session has added 30 up to its 9th write, and that the counter was
  * reset after the 4th write, when the sum was 10. The entry contributes 20.
  *
- * Sessions that have lost their connections keep their entries for an hour, so a counter can have thousands. The
- * replica updates their total (`SessionTotal`) whenever an entry changes, so that a read does not visit them all.
+ * Sessions that have lost their connections keep their entries for an hour, so a counter can have thousands. Their
+ * total (`SessionTotal`) is updated whenever an entry changes, so that a read does not visit them all.
  *
  * Invariant: the total depends only on the present entries, not on the order of changes. It is a bigint, because a
  * float would accumulate rounding errors once the total is large.

@@ -24,6 +24,7 @@ import { SessionSums } from './session-sums.js';
 import { IN_UNITS, KeyScale } from './key-scale.js';
 import { parseFixed } from '../../../base/fixed-point.js';
 import { Register } from './register.js';
+import { hasSessionTotals } from '../counters/session-totals.js';
 
 export interface CounterOptions {
   /**
@@ -121,7 +122,7 @@ export class Counter extends Handle {
     if (cell === NO_CELL || !cells.hasFlag(cell, LIVE)) return;
     this.access.mutate(cell, (head, dot) => crdt.reset(slots, head, self, dot));
     // Also reset the increments of `exactlyOnce` sessions. Skip the lookup if no counter of the replica has any.
-    if (this.access.replica.sessionSums.size > 0) this.#sums.reset();
+    if (hasSessionTotals(this.access.replica)) this.#sums.reset();
   }
 
   /**
@@ -159,8 +160,9 @@ export class Counter extends Handle {
 
   /** The value in units: the sums of the nodes, plus the sums of `exactlyOnce` sessions if the counter exists. */
   #units(): number {
-    const { sessionSums, slots } = this.access.replica;
-    if (sessionSums.size === 0) return crdt.value(slots, this.head);
+    const { replica } = this.access;
+    const { slots } = replica;
+    if (!hasSessionTotals(replica)) return crdt.value(slots, this.head);
     if (this.liveCell === NO_CELL) return 0;
     return clamp(BigInt(crdt.value(slots, this.head)) + this.#sums.total());
   }

@@ -13,6 +13,7 @@ import { CellSet } from '../../replica/indexes/cell-set.js';
 import { CellTable } from '../../replica/indexes/cell-table.js';
 import type { OrderTree } from '../../replica/indexes/order-tree.js';
 import { OrderTrees } from '../../replica/indexes/order-trees.js';
+import type { Replica } from '../../replica/replica.js';
 
 /** The values of `#owners` that are not the number of a consumer. */
 const NOT_LISTED = 0;
@@ -46,8 +47,11 @@ export class PendingIndex {
   /** Numbers that a consumer has had, and that are free again. */
   readonly #freeNumbers: number[] = [];
   #lastNumber = 0;
+  readonly #observers: Replica['containerObservers'];
 
-  constructor(cells: Cells) {
+  constructor({ cells, containerObservers, furtherIndexes }: Replica) {
+    this.#observers = containerObservers;
+    furtherIndexes.push(this);
     this.#cells = cells;
     this.#trees = new OrderTrees(cells);
   }
@@ -56,12 +60,8 @@ export class PendingIndex {
     return this.#trees.bytes + this.#owners.bytes;
   }
 
-  hasStream(stream: number): boolean {
-    return this.#streams.has(stream);
-  }
-
-  /** Must be called for each change of a cell of a stream. */
-  note(stream: number, cell: number, isLive: boolean): void {
+  /** Called for each change of a cell of a stream that has an index. */
+  readonly #note = (stream: number, cell: number, isLive: boolean): void => {
     const groups = this.#streams.get(stream);
     // The first word of a child's key is its parent, and the second begins its name.
     if (groups === undefined || (this.#cells.keyWord(cell, 1) & 0xff) !== METADATA_BYTE) return;
@@ -73,10 +73,12 @@ export class PendingIndex {
       if (group.size > 0) return;
       for (const number of group.consumers.values()) this.#freeNumbers.push(number);
       groups.delete(name);
-      if (groups.size === 0) this.#streams.delete(stream);
+      if (groups.size > 0) return;
+      this.#streams.delete(stream);
+      this.#observers.delete(stream);
       return;
     }
-  }
+  };
 
   /** The entries of a consumer; undefined if it has none. The group must have pending entries. */
   entriesOf(source: PendingSource, consumer: string): OrderTree | undefined {
@@ -112,6 +114,7 @@ export class PendingIndex {
     for (let i = 0; i < cells.length; i++) this.#add(group, cells[i] as number);
     const groups = this.#streams.get(source.stream) ?? new Map<string, Group>();
     this.#streams.set(source.stream, groups.set(source.name, group));
+    this.#observers.set(source.stream, this.#note);
     return group;
   }
 

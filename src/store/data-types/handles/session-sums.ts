@@ -49,6 +49,7 @@ import {
 } from '../counters/session-entries.js';
 import { ContainerHandle } from './container.js';
 import { assignValue } from '../../writes/elements/cell-writes.js';
+import { SessionTotals } from '../counters/session-totals.js';
 
 export class SessionSums extends ContainerHandle {
   constructor(access: Access, counter: string) {
@@ -58,7 +59,7 @@ export class SessionSums extends ContainerHandle {
   /** The part of the counter's value that belongs to sessions, as an unscaled integer (such as cents). */
   total(): bigint {
     // The replica keeps a running total. `mergedContainer` returns the map's cell, after merging any pending frames.
-    return this.access.replica.sessionSums.get(this.mergedContainer())?.value ?? 0n;
+    return this.access.replica.parts.of(SessionTotals).byMap.get(this.mergedContainer())?.value ?? 0n;
   }
 
   /**

@@ -367,8 +367,7 @@ export class StreamGroup<T = unknown> extends StreamCells {
   }
 
   get #pendingIndex(): PendingIndex {
-    const { replica } = this.access;
-    return (replica.pendingIndex ??= new PendingIndex(replica.cells));
+    return this.access.replica.parts.of(PendingIndex);
   }
 
   get #pendingSource(): PendingSource {

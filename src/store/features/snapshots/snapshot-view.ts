@@ -51,6 +51,7 @@ import { PresenceIndex } from '../../data-types/shares/presence-index.js';
 import { Rights } from '../../data-types/escrow/rights.js';
 import { SnapshotCopies } from './snapshot-copies.js';
 import { LeasedMembers } from '../../data-types/shares/leased-members.js';
+import { SessionTotals } from '../../data-types/counters/session-totals.js';
 
 /** Bounds the cache: above this many cells or keys, it drops its oldest copies. Open handles keep theirs. */
 const MAX_COPIED_CELLS = 65_536;
@@ -346,6 +347,7 @@ export class SnapshotView {
     const access = new Access(replica);
     // These must see the cells arrive.
     replica.parts.of(PresenceIndex);
+    replica.parts.of(SessionTotals);
     access.parts.of(Rights);
     const isPermanent = true;
     access.guard.setFence(new MerganserError('READ_ONLY', 'a snapshot is read-only'), isPermanent);

@@ -25,6 +25,7 @@ import { emptyTerm, type Listing, type Reach, type Term, type TermSource, untilR
 import { type GroupKey, PREFIX_OPTIONS, type TotalsOptions } from './totals-request.js';
 import { checkWindow, keptFrom, sumsByStep } from './window-terms.js';
 import { readTime } from './fields/text-times.js';
+import { hasSessionTotals } from '../../data-types/counters/session-totals.js';
 
 type Read = 'value' | 'size' | 'count' | 'lazyGet';
 
@@ -142,10 +143,11 @@ export class KeyTerms implements TermSource {
 
   #amountOf(visit: Visit): Amount | undefined {
     const { access, cell, key, type, reach } = visit;
-    const { cells, clock, slots, sessionSums } = access.replica;
+    const { cells, clock, slots } = access.replica;
     if (type === 'counter') {
-      const units =
-        sessionSums.size === 0 ? counters.value(slots, cells.head(cell)) : new Counter(access, key, IN_UNITS).value();
+      const units = hasSessionTotals(access.replica)
+        ? new Counter(access, key, IN_UNITS).value()
+        : counters.value(slots, cells.head(cell));
       return scaledAmount(units, scaleOf(visit));
     }
     if (type === 'window') {

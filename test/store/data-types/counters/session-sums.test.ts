@@ -6,6 +6,7 @@ import type { Engine } from '../../../../src/store/engine.js';
 import { finish } from '../../../../src/base/steps.js';
 import { code } from '../../../error-code.js';
 import { type LabNode, pair } from '../../../sync/lab.js';
+import { SessionTotals } from '../../../../src/store/data-types/counters/session-totals.js';
 
 const SESSION = 'a-session-of-some-length';
 
@@ -60,7 +61,10 @@ describe('a counter with the sum of a session', () => {
     expect(finish(b.store.takeOverSums(SESSION))).toBe(true);
     lab.run(5000);
     expect([calls(a), calls(b)]).toEqual([6, 6]);
-    expect([a.store.replica.sessionSums.size, b.store.replica.sessionSums.size]).toEqual([0, 0]);
+    expect([
+      a.store.replica.parts.of(SessionTotals).byMap.size,
+      b.store.replica.parts.of(SessionTotals).byMap.size,
+    ]).toEqual([0, 0]);
   });
 
   it('leaves nothing behind if it is reset while another node takes over the sum', () => {
@@ -76,7 +80,10 @@ describe('a counter with the sum of a session', () => {
     expect([calls(a), calls(b)]).toEqual([0, 0]);
     expect(forgetExpired(a.store, 0, 0, { isForgotten: () => false, close: () => undefined })).toBe(0);
     lab.run(5000);
-    expect([a.store.replica.sessionSums.size, b.store.replica.sessionSums.size]).toEqual([0, 0]);
+    expect([
+      a.store.replica.parts.of(SessionTotals).byMap.size,
+      b.store.replica.parts.of(SessionTotals).byMap.size,
+    ]).toEqual([0, 0]);
   });
 
   it('notifies watchers, and appears complete in snapshots', () => {
@@ -136,7 +143,7 @@ describe('a counter with the sum of a session', () => {
   it('ignores entries that no node has written', () => {
     const { store } = pair().a;
     add(store, 1, 5);
-    const entries = store.replica.sessionSums.keys().next().value as number;
+    const entries = store.replica.parts.of(SessionTotals).byMap.keys().next().value as number;
     const [entry] = store.replica.containers.children(entries) as [number];
     const { slots, cells, self, clock } = store.replica;
     for (const invalid of ['text', 7]) {
@@ -187,6 +194,6 @@ describe('the takeover of the sums of an ended session', () => {
     ]);
     store.counter('calls').reset();
     forgetExpired(store, 0, 0, { isForgotten: () => false, close: () => undefined });
-    expect([...store.replica.sessionSums.values()].map(({ value }) => value)).not.toContain(5n);
+    expect([...store.replica.parts.of(SessionTotals).byMap.values()].map(({ value }) => value)).not.toContain(5n);
   });
 });
