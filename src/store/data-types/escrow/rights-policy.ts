@@ -16,7 +16,7 @@
  *     that has recently spent 20 keeps 40 for itself, and gives up to 30.
  *   - Stand by: a region with less than a tenth of all rights is brought to a sixth. If it has one node, that publishes
  *     at least an eighth of all, because it can publish nothing once the other regions are lost. With
- *     `even`, the richest region instead brings each other one to an equal share.
+ *     `even`, the richest region instead brings each other one to an equal fraction.
  *
  * A node that lacks rights itself still gives up to half of its unused ones if the requester needs far fewer. Example: a
  * node has 100 and expects to lack 300 more. It gives 10 to a node that has none and requests 10.
@@ -57,13 +57,13 @@ export const MAX_CHECK_MS = 2_000;
  */
 export const QUIET_AFTER_MS: number = IDLE_MS + 2 * MAX_CHECK_MS;
 
-/** A gift that covers only part of a request is made only if it is at least this share of the giver's unused rights. */
-const MIN_GIFT_SHARE = 1 / 8;
+/** A gift that covers only part of a request is made only if it is at least this fraction of the giver's unused rights. */
+const MIN_GIFT_FRACTION = 1 / 8;
 
-/** Shares of all rights of a counter: the least that a region can spend, and the targets that leave room above it. */
-const [LEAST_SHARE, STANDBY_LEAD, STANDBY_SHARE] = [1 / 10, 1 / 8, 1 / 6];
+/** Fractions of all rights of a counter: the least that a region can spend, and the targets that leave room above it. */
+const [LEAST_FRACTION, STANDBY_LEAD, STANDBY_FRACTION] = [1 / 10, 1 / 8, 1 / 6];
 
-/** With `even`, differences up to this part of a region's share are not worth a write. */
+/** With `even`, differences up to this part of a region's fraction are not worth a write. */
 const EVEN_TOLERANCE = 1 / 10;
 
 /** What this node has recently needed (demand.ts). */
@@ -114,7 +114,7 @@ export function limitToPublish(account: AccountView): number {
   // The *lead* is the amount that the node can still spend under its present limit.
   const lead = publishedLimit - position;
   const bestLead = bestLeadOf(account);
-  const isTooShort = lead < refusedAmount || lead < bestLead / 2 || lead < standbyLead(account, LEAST_SHARE);
+  const isTooShort = lead < refusedAmount || lead < bestLead / 2 || lead < standbyLead(account, LEAST_FRACTION);
   const isTooLong = lead > 2 * bestLead + 1;
   return isTooShort || isTooLong ? Math.min(position + bestLead, Number.MAX_SAFE_INTEGER) : publishedLimit;
 }
@@ -127,14 +127,14 @@ function bestLeadOf(account: AccountView): number {
   return Math.min(unused, Math.max(whileIdle, underUse, account.refusedAmount, standbyLead(account, STANDBY_LEAD)));
 }
 
-function standbyLead(account: AccountView, share: number): number {
+function standbyLead(account: AccountView, fraction: number): number {
   const factor = account.standsByForHalf === true ? 1 / (2 * STANDBY_LEAD) : 1;
-  return Math.min(unusedRights(account), Math.ceil((account.standbyTotal ?? 0) * share * factor));
+  return Math.min(unusedRights(account), Math.ceil((account.standbyTotal ?? 0) * fraction * factor));
 }
 
-/** The share that each of `regions` others gets unasked. */
-export function standbyShare(regions: number, policy: StandbyPolicy = 'minimal'): number {
-  return policy === 'even' ? 1 / (regions + 1) : Math.min(STANDBY_SHARE, 1 / (2 * regions));
+/** The fraction that each of `regions` others gets unasked. */
+export function standbyFraction(regions: number, policy: StandbyPolicy = 'minimal'): number {
+  return policy === 'even' ? 1 / (regions + 1) : Math.min(STANDBY_FRACTION, 1 / (2 * regions));
 }
 
 /**
@@ -146,15 +146,15 @@ export function standbyGift(
   unused: number,
   need: Need,
 ): number {
-  const share = standbyShare(regions);
-  if (total * LEAST_SHARE < 1 || held >= total * Math.min(LEAST_SHARE, share)) return 0;
-  const target = Math.ceil(total * share);
+  const fraction = standbyFraction(regions);
+  if (total * LEAST_FRACTION < 1 || held >= total * Math.min(LEAST_FRACTION, fraction)) return 0;
+  const target = Math.ceil(total * fraction);
   const rest = unused - (target - held);
   return rest >= target && shortfall(need, rest) <= 0 ? target - held : 0;
 }
 
 /**
- * Like `standbyGift`, for the policy `even`. The giver's region, which has `own`, keeps an equal share, and the giver
+ * Like `standbyGift`, for the policy `even`. The giver's region, which has `own`, keeps an equal fraction, and the giver
  * what it needs.
  */
 export function evenGift(
@@ -167,9 +167,9 @@ export function evenGift(
   unused: number,
   need: Need,
 ): number {
-  const target = Math.floor(total * standbyShare(regions, 'even'));
+  const target = Math.floor(total * standbyFraction(regions, 'even'));
   const gift = Math.min(target - held, own - target, -shortfall(need, unused));
-  return gift > total * EVEN_TOLERANCE * standbyShare(regions, 'even') ? gift : 0;
+  return gift > total * EVEN_TOLERANCE * standbyFraction(regions, 'even') ? gift : 0;
 }
 
 /** The total to request: the node wants to have received this many rights since the counter was created. */
@@ -224,15 +224,15 @@ export function rightsToGive(requester: Requester, unused: number, need: Need, i
 }
 
 function giftForForecast(requester: Requester, unused: number, need: Need): number {
-  const gift = Math.min(requester.outstanding, Math.ceil(rightsToShare(requester, unused, need) / 2));
+  const gift = Math.min(requester.outstanding, Math.ceil(rightsToSplit(requester, unused, need) / 2));
   // Suppress tiny gifts. While the giver's use decays, its surplus grows a little with each check, and each gift costs
   // a write.
-  const isWorthAWrite = gift === requester.outstanding || gift >= MIN_GIFT_SHARE * unused;
+  const isWorthAWrite = gift === requester.outstanding || gift >= MIN_GIFT_FRACTION * unused;
   return isWorthAWrite ? gift : 0;
 }
 
 /** The giver gives up to half of this amount. It is the giver's surplus, unless the giver lacks rights itself. */
-function rightsToShare(requester: Requester, unused: number, need: Need): number {
+function rightsToSplit(requester: Requester, unused: number, need: Need): number {
   const giverShortfall = shortfall(need, unused);
   const surplus = Math.max(0, -giverShortfall);
   if (giverShortfall <= 0) return surplus;

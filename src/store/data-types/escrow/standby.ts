@@ -2,7 +2,7 @@
  * Keeps a part of each counter's rights in every region, so that it can go on when the others are lost. The node with
  * the most rights, with `even` in the richest region, gives them unasked. rights-policy.ts has the amounts.
  *
- * Cost: two writes for each further region when a counter has grown by two thirds, with `even` when a share has
+ * Cost: two writes for each further region when a counter has grown by two thirds, with `even` when a fraction has
  * changed by a tenth; nothing while it is idle.
  */
 import type { Actor } from '../../../base/actor.js';
@@ -15,7 +15,7 @@ import type { Demand } from './demand.js';
 import { rowOf } from '../../../crdt/bounded/bounded-state.js';
 import { unusedRightsOf } from './giving.js';
 import type { StandbyPolicy } from '../../../base/standby-policies.js';
-import { evenGift, standbyGift, standbyShare } from './rights-policy.js';
+import { evenGift, standbyGift, standbyFraction } from './rights-policy.js';
 import type { RowChange } from './row-change.js';
 
 export class Standby {
@@ -66,7 +66,7 @@ export class Standby {
     const { self, slots } = this.#replica;
     const { given } = rowOf(slots, head, self)[side];
     const most = Math.ceil(
-      distanceToBound(slots, head, bounds, side) * standbyShare(this.#regions.length, this.policy),
+      distanceToBound(slots, head, bounds, side) * standbyFraction(this.#regions.length, this.policy),
     );
     const givenTo = (members: number[]): number => members.reduce((sum, actor) => sum + (given.get(actor) ?? 0), 0);
     return this.#regions.reduce((sum, members) => sum + Math.min(most, givenTo(members)), 0);
@@ -102,8 +102,8 @@ export class Standby {
       ? this.#regions.reduce((sum, members) => sum + heldBy(members), own())
       : distanceToBound(slots, head, bounds, side);
     for (const members of this.#regions) {
-      const shares = { total, held: heldBy(members), own: own(), regions };
-      const gift = (isEven ? evenGift : standbyGift)(shares, change.unused(side), demand);
+      const holdings = { total, held: heldBy(members), own: own(), regions };
+      const gift = (isEven ? evenGift : standbyGift)(holdings, change.unused(side), demand);
       if (gift === 0) continue;
       // A member that has begun to stop since the last update would take the gift with it.
       const serving = replica.cluster.servers().map((name) => actors.actorNamed(name));

@@ -18,7 +18,7 @@
  *
  *   UNLISTED          the frame does not contain the cell
  *   head + 1          the state begins at `head`, in the slots of the staging area
- *   IN_CELL           the state is one slot, and already lies in the inline slot. The cell has no head until the frame is
+ *   IN_CELL           the state is one slot, and lies in the inline slot. The cell has no head until the frame is
  *                     merged, so no reader sees it. This is the usual case, because most cells are new here
  *   IN_CELL_WHOLE     the same, for a state that is marked as complete, and not a delta (`IS_WHOLE` in chain-codec.ts)
  *   PACKED − n        the state is number n of the packed states (packed-states.ts)
