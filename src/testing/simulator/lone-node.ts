@@ -6,7 +6,7 @@
 import { MerganserError } from '../../base/error.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import { Engine } from '../../store/engine.js';
-import { groupByKey, type Use } from '../../store/replica/spending-record.js';
+import { groupByKey, type Use } from '../../store/data-types/escrow/spending-record.js';
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import { JournalWriter } from '../../sync/journal/journal-writer.js';
 import { Replicator } from '../../sync/replicator.js';
@@ -101,7 +101,7 @@ export class LoneNode {
     const wall = (): number => EPOCH_MS + this.#now;
     const store = new Engine({ node: 'lone', incarnation, clock: wall });
     const { replica } = store;
-    replica.isActorOnDisk = true;
+    store.host.isActorOnDisk = true;
     for (const file of this.#files) {
       const reader = new JournalReader(replica);
       for (const message of file) reader.read(message);
@@ -121,7 +121,7 @@ export class LoneNode {
         { byKey: groupByKey(isComplete ? uses : uses.filter(isSynced)), isCompleteAfter: () => isComplete },
       ] as const;
     });
-    replica.spendingRecord = {
+    store.rights.evidence.spendingRecord = {
       earlier: new Map(earlier),
       ensureSaved: (dot) => dot <= this.#process.synced.get(replica.self),
       note: (use) => void own.push(use),

@@ -1,5 +1,5 @@
 /**
- * Gives all members the notice with which a node sells after its split (store/writes/escrow/split-notices.ts). It travels over
+ * Gives all members the notice with which a node sells after its split (store/data-types/escrow/split-notices.ts). It travels over
  * HTTP, because nodes of two layouts do not link.
  *
  * An empty file tells the first process after a split to do so. Its name has an incarnation beyond those of all old stores.
@@ -39,7 +39,8 @@ export class SplitNotice {
 
   /** Resolves once all members have the notice, the split is complete, or the node has stopped. */
   async deliver(host: NodeParts): Promise<void> {
-    const { node, incarnation, spendingRecord } = host.engine.replica;
+    const { node, incarnation } = host.engine.replica;
+    const { spendingRecord } = host.engine.rights.evidence;
     // This log tells later processes that their folder is not from before the notice.
     spendingRecord?.begin();
     const notice = { node, incarnation, previous: this.#previous };

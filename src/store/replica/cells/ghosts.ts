@@ -38,8 +38,6 @@ interface ReplicaParts extends ReplicaCore {
   readonly onDrop: ReadonlySet<(dropped: ReadonlySet<number>) => void>;
   /** Large frames whose cells are still being merged. `resolve` merges one cell now. */
   readonly overlay: { resolve(cell: number): void } | undefined;
-  /** Whether an unfinished frame for a peer contains the cell. */
-  isInTransfer(cell: number): boolean;
   /** One callback per running backup: whether that backup still needs the cell. */
   readonly backups: ReadonlySet<(cell: number) => boolean>;
   /** `isArriving`: whether a frame that is still arriving refers to the cell. */
@@ -59,7 +57,7 @@ export interface Exemptions {
   readonly isKept?: ((head: number) => boolean) | undefined;
 }
 
-/** Tells which deleted bounded counters may be dropped (writes/escrow/deleted-counters.ts). */
+/** Tells which deleted bounded counters may be dropped (data-types/escrow/deleted-counters.ts). */
 interface CounterRecords {
   isTombstone(cell: number): boolean;
   /** Whether a tombstone is known to have a record. Looks nothing up. */
@@ -192,7 +190,11 @@ export class Ghosts {
   isReferenced(cell: number): boolean {
     const replica = this.#replica;
     for (const isInBackup of replica.backups) if (isInBackup(cell)) return true;
-    return replica.beforeImages.isReferenced(cell) || replica.merger.isArriving(cell) || replica.isInTransfer(cell);
+    return (
+      replica.beforeImages.isReferenced(cell) ||
+      replica.merger.isArriving(cell) ||
+      replica.host.transfers.isInTransfer(cell)
+    );
   }
 
   #isSum(cell: number): boolean {
