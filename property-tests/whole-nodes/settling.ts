@@ -8,6 +8,7 @@ export async function settle(world: World): Promise<void> {
   await world.eventually('settles', () => {
     for (const name of world.processes.keys()) world.start(name);
     evictAbsent(world);
+    if (world.plan.isUnattended !== true) foundAgain(world);
     if (world.plan.isUnattended !== true) resetLost(world);
     excuse(world, 'diverged', hasDiverged(world));
     if (world.faults.includes('snapshot')) resetForgotten(world);
@@ -61,6 +62,16 @@ function findUnevicted({ faults, loop, plan, processes, running }: World): strin
   const members = running.flatMap((one) => loop.inspect(one, () => one.node?.members() ?? []));
   const gone = members.find(({ node, state }) => !processes.has(node) && !['evicted', 'closed'].includes(state));
   return gone && `${gone.node} is gone, but ${gone.state}`;
+}
+
+/** A node without data whose seeds are gone for good asks for a bootstrap, as the first node of a new cluster does. */
+function foundAgain(world: World): void {
+  for (const process of world.running) {
+    if (world.plan.hasDisks || process.isReady !== true || process.isEnding === true) continue;
+    const unmet = world.loop.inspect(process, () => process.node!.parts.waits.unmetSeeds());
+    const areGone = unmet.length > 0 && unmet.every((url) => !world.processes.has(new URL(url).hostname));
+    if (excuse(world, 'lost machine', areGone)) world.runIn(process, () => process.node?.bootstrap());
+  }
 }
 
 /** Evicts the nodes that will not return, as an operator would. */
