@@ -25,6 +25,7 @@ export const EXCUSES = {
   'mutual eviction': 'Nodes that evict each other stay apart.',
   'evicted writes': 'A settled read does not wait for the writes of an evicted node.',
   'evicted voters': 'If you evict a majority of the voters while they run, a condition can have two winners.',
+  'missing index': 'A node accepts duplicates while it lacks a unique index.',
   take: 'A take can lose or repeat its amount in a crash, a failover or a timeout.',
   'short grace': 'A share ends if its client takes longer than the grace period to reach another node.',
   'lapsed lease': 'Members end if the node that gets a renewal has seen their lease lapse.',

@@ -13,7 +13,6 @@ import { findOutside, readEverywhere, type Workload } from './workload.js';
 const [CHAIN, LENGTH, LOCK, DUE, BOOKED] = ['{a}chain', '{a}length', '{b}lock', '{c}due', '{c}booked'];
 const USERS = '{d}users';
 const TIMEOUT_MS = 25_000;
-const SYNC_MS = 1500;
 
 interface Attempt {
   readonly id: string;
@@ -38,6 +37,8 @@ class Contest {
   readonly #attempts: Attempt[] = [];
   readonly #connections: Database[] = [];
   readonly #takes = { sum: 0, doubtful: 0 };
+  /** The addresses that were registered while a restarted node lacked the index. */
+  readonly #unguarded = new Set<string>();
   #holder: string | undefined;
   #count = 0;
 
@@ -51,12 +52,7 @@ class Contest {
     for (const name of [...world.running.map((one) => one.name), undefined])
       this.#connections.push(await client.connect({ timeout: TIMEOUT_MS }, name));
     await client.run(() => this.#connections[0]!.collection(USERS).configure({ unique: ['email'] }));
-    await world.eventually('starts', () => {
-      const policies = readEverywhere(world, USERS, (store) => store.collection(USERS).policy());
-      return policies.every(({ value }) => value.unique !== undefined) ? undefined : 'the policy has not arrived';
-    });
-    // A node that loses the policy with its power enforces no index until it gets it again.
-    if (world.plan.hasDisks) await world.loop.pass(SYNC_MS);
+    await world.eventually('starts', () => (this.#lacksIndex ? 'the policy has not arrived' : undefined));
     // Some worlds meet their first fault before their first decision.
     const isLate = world.random.chance(30);
     const steps = [this.#advance, this.#advance, this.#lock, this.#register, this.#collect];
@@ -64,6 +60,11 @@ class Contest {
       client.repeat(250, async () => {
         if (!isLate || world.faults.length > 0) await world.random.pick(steps)(db);
       });
+  }
+
+  get #lacksIndex(): boolean {
+    const policies = readEverywhere(this.#world, USERS, (store) => store.collection(USERS).policy());
+    return policies.some(({ value }) => value.unique === undefined);
   }
 
   /** Whether all records of a decision may be gone, or the sides of a cut have given each other up. */
@@ -129,7 +130,7 @@ class Contest {
     };
     attempt.outcome = await this.#decide(attempt.id, db, (at) => write(at, attempt.id), onLoss);
     const other = rivals().find(({ outcome }) => outcome === 'done');
-    if (attempt.outcome === 'done' && other !== undefined)
+    if (attempt.outcome === 'done' && other !== undefined && !this.#isUnguarded(prize))
       this.#fail(`${attempt.id} and ${other.id} have both won ${prize}`);
   }
 
@@ -161,8 +162,16 @@ class Contest {
 
   readonly #register = (db: Database): Promise<void> => {
     const email = `address ${Math.floor(this.#count / 12)}`;
-    return this.#compete(email, db, (at, id) => at.collection(USERS).set(id, { email }, { id }));
+    const noteIndex = (): void => void (this.#lacksIndex && this.#unguarded.add(email));
+    return this.#compete(email, db, (at, id) => {
+      noteIndex();
+      return at.collection(USERS).set(id, { email }, { id }).finally(noteIndex);
+    });
   };
+
+  #isUnguarded(prize: string): boolean {
+    return excuse(this.#world, 'missing index', this.#unguarded.has(prize));
+  }
 
   /** Anybody releases a lock whose holder has finished, or does not know that it has the lock. */
   readonly #lock = async (db: Database): Promise<void> => {
@@ -230,7 +239,8 @@ class Contest {
     const wrong = attempts.find((one) => one.outcome !== 'unknown' && exists(one) !== (one.outcome === 'done'));
     if (wrong !== undefined) return `${wrong.id} was ${wrong.outcome}, but the documents say otherwise`;
     const emails = attempts.filter(exists).map(({ prize }) => prize);
-    return emails.length > new Set(emails).size ? 'two documents have the same address' : undefined;
+    const shared = emails.find((email, i) => emails.indexOf(email) < i && !this.#isUnguarded(email));
+    return shared && `two documents have the ${shared}`;
   }
 
   #findWrongRest(): string | undefined {
