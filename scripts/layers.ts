@@ -1,7 +1,7 @@
 /**
  * Checks the layers of ARCHITECTURE.md: a file imports only its own layer and lower ones, node and client do not import each other,
- * the folders of store and of node import only downwards, no imports are circular, and no front end reaches past the store to its
- * replica. Imports of types count too.
+ * the folders of store and of node import only downwards, no imports are circular, front ends import only store/api
+ * and never read the replica, and the additions are used through their entries. Imports of types count too.
  *
  * dependency-cruiser reports no violation if it finds no TypeScript compiler, because it then reads no file. Therefore this
  * script also fails if a source file was not read.
@@ -102,11 +102,11 @@ const forbidden: IForbiddenRuleType[] = [
     to: { path: '^src/node/frontends/', pathNot: '^src/node/frontends/$1/' },
   },
   {
-    name: 'no-replica',
-    comment: 'front ends use the service, the handles and `store.commands`',
+    name: 'store-api-only',
+    comment: 'front ends import nothing of the store but its top floor',
     severity: 'error',
     from: { path: `^${FRONTENDS}` },
-    to: { path: '^src/store.*/(replica|access)\\.ts$' },
+    to: { path: '^src/store/', pathNot: '^src/store/api/' },
   },
   { name: 'no-circular', severity: 'error', from: {}, to: { circular: true } },
   // Node.js 20 lacks `node:sqlite`, which an example uses.

@@ -3,6 +3,7 @@ import { LATER, type Steps } from '../../base/steps.js';
 import { leasedJoinOf } from '../../protocol/leases.js';
 import { Op } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
+import type { FrontendStore } from '../../store/api/frontend-store.js';
 import type { Engine } from '../../store/engine.js';
 import { Presence } from '../../store/data-types/handles/presence.js';
 import { performance } from '../runtime/real-time.js';
@@ -10,12 +11,12 @@ import { performance } from '../runtime/real-time.js';
 /** With partitions, a client may have created its lease at another node a moment ago. A join waits this long for it. */
 export const LEASE_ARRIVAL_MS = 500;
 
-export function mayStillArrive(store: Engine, lease: string): boolean {
-  return store.replica.scope !== undefined && !store.leaseSource.has(lease);
+export function mayStillArrive(store: FrontendStore, lease: string): boolean {
+  return store.commands.isPartition && !store.leaseSource.has(lease);
 }
 
 /** A node that has not seen the end of a lease would add the members of the next one to it. */
-export function mustCreateLater(store: Engine, lease: string): boolean {
+export function mustCreateLater(store: FrontendStore, lease: string): boolean {
   return mayStillArrive(store, lease) && store.leaseSource.isEndInTransit;
 }
 

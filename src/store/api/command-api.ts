@@ -14,6 +14,10 @@ import type { Replica } from '../replica/replica.js';
 import { writeToken } from '../replica/tokens/session-token.js';
 import { isUserKey } from '../replica/cells/key-cursor.js';
 
+// The cell of an absent key, and the most keys that `prefetch` takes.
+export { NO_CELL };
+export { PREFETCH_BATCH } from '../replica/cells/prefetcher.js';
+
 export class CommandApi {
   /** The clock and the temporary memory of the running command. */
   readonly moment: Moment;

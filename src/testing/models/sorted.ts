@@ -6,7 +6,6 @@
  * Example: `us` sets the score to 10 while `eu` increments it by 2. The score is 12.
  */
 import { spanOf } from '../../base/span.js';
-import { setScore } from '../../store/writes/elements/element-writes.js';
 import { NO_SLOT } from '../../crdt/memory/slots.js';
 import * as type from '../../crdt/containers/sorted.js';
 import type { Engine } from '../../store/engine.js';
@@ -137,7 +136,7 @@ function performRandom({ store, random, elements, allows }: Scene, key: string):
     const score = random.between(-3, 9) * 1.5;
     const bound = random.pick(BOUNDS);
     if (bound === undefined) sorted.set(element, score);
-    else setScore(store.elements(type.sorted.tag, spanOf(key)), spanOf(element), score, bound);
+    else store.elements(type.sorted.tag, spanOf(key)).setScore(spanOf(element), score, bound);
     return [{ op: { kind: 'set', time: store.replica.clock.last, score, bound }, element }];
   }
   if (!allows('increment')) return [];

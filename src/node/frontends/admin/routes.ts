@@ -14,7 +14,7 @@ import type { RequestListener } from 'node:http';
 import { getRequestListener } from '@hono/node-server';
 import { Hono, type MiddlewareHandler } from 'hono';
 import type { MerganserError } from '../../../base/error.js';
-import type { ExactDigest } from '../../../store/replica/digests/exact-digest.js';
+import type { ExactDigest } from '../../../store/api/requests.js';
 import type { NodeLog } from '../../runtime/log.js';
 import { type AdminSource, adminApp, sameOrigin } from './admin.js';
 import { auditRequests } from '../../http/audit.js';

@@ -27,9 +27,9 @@ import { finish, type Steps } from '../../../base/steps.js';
 import { Op } from '../../../protocol/methods.js';
 import { operationOf } from '../../../protocol/operation-codec.js';
 import { ValueEncoder } from '../../../protocol/value-encoder.js';
-import type { Collection } from '../../../store/features/collections/collection.js';
-import type { Condition, Scalar } from '../../../store/features/collections/query.js';
-import type { Engine } from '../../../store/engine.js';
+import type { FrontendStore } from '../../../store/api/frontend-store.js';
+import type { Collection } from '../../../store/api/handles.js';
+import type { Condition, Scalar } from '../../../store/api/requests.js';
 import { fromJson } from '../../../base/json/json-value.js';
 import { Target } from '../../service/target.js';
 import { type Address, type Parameters, refuseParameters, takeSwitch } from '../../http/address.js';
@@ -97,7 +97,7 @@ function consumeReadName(parameters: Parameters): string | undefined {
 }
 
 /** Like `Collection.findUnique`, but a missing document is an error. Errors: NOT_FOUND, and those of that method. */
-function* findUnique(store: Engine, name: string, query: object): Steps<object> {
+function* findUnique(store: FrontendStore, name: string, query: object): Steps<object> {
   const entry = yield* store.collection(name).findUniqueInSteps(query);
   if (entry === undefined) throw new MerganserError('NOT_FOUND', `no document of ${name} has these values`);
   return entry;
@@ -108,13 +108,13 @@ function readDocument(name: string, id: string, parameters: Parameters): Command
   const { target, operation } = documentCommand(Op.map.entries, name, id, []);
   // Open the collection only once: the command is cached, and reused for further GETs of this URL (recent-reads.ts).
   let collection: Collection | undefined;
-  const open = (store: Engine): Collection => (collection ??= store.collection(name));
+  const open = (store: FrontendStore): Collection => (collection ??= store.collection(name));
   // The stamp is a number that changes with the document. While it stays the same, the previous answer is reused.
   return { target, operation, read: (store) => open(store).getInSteps(id), stamp: (store) => open(store).stampOf(id) };
 }
 
 /** Translates a PUT, POST, PATCH or DELETE. Errors: as `readCollection`; those of the document or the policy. */
-export function writeCollection(verb: Verb, address: Address, body: unknown, store: Engine): Command {
+export function writeCollection(verb: Verb, address: Address, body: unknown, store: FrontendStore): Command {
   const { key = '', element, parameters } = address;
   const name = checkCollectionName(key);
   if (element !== undefined) return writeDocument(verb, name, element, parameters, body);

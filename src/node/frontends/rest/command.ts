@@ -33,7 +33,7 @@ import { type HandleOptions, isBuiltIn } from '../../../protocol/key-target.js';
 import { checkMayExpire, isWrite, type Method, Op } from '../../../protocol/methods.js';
 import { operationOf } from '../../../protocol/operation-codec.js';
 import type { Operation } from '../../../protocol/operands.js';
-import type { Engine } from '../../../store/engine.js';
+import type { FrontendStore } from '../../../store/api/frontend-store.js';
 import { bytesIn, fromJson } from '../../../base/json/json-value.js';
 import { Target } from '../../service/target.js';
 import { type Address, refuseParameters, takeSwitch } from '../../http/address.js';
@@ -55,9 +55,9 @@ export interface Command {
   /** Whether the command concerns a collection or several keys, so that its target has no meaning. */
   readonly hasNoKey?: boolean;
   /** If set, runs instead of `operation`, which still serves for the permission check and the metrics. */
-  readonly read?: (store: Engine) => unknown;
+  readonly read?: (store: FrontendStore) => unknown;
   /** Returns a number that changes whenever the result does, so that an answer can be reused (recent-reads.ts). */
-  readonly stamp?: (store: Engine) => number | undefined;
+  readonly stamp?: (store: FrontendStore) => number | undefined;
   readonly textForm?: TextForm;
   /** For a query whose result is a page of documents. */
   readonly page?: PageOptions;

@@ -55,7 +55,7 @@ export class EventStreams {
     const lastId = request.headers['last-event-id'] as string | undefined;
     // For `since`, the source delivers the new entries of a log or stream. For other reads, it delivers the current result.
     const openSource = (changed: () => void): LiveSource => {
-      if (followsCursor(operation)) return new LiveLog(store, this.#memory, target, operation, changed, lastId);
+      if (followsCursor(operation)) return new LiveLog(this.#service, this.#memory, target, operation, changed, lastId);
       if (operation.code !== Op.store.changes) return new LiveValue(topics, this.#memory, command, changed, lastId);
       const { prefix, cursor } = readChangesOperand(operation);
       return new LiveChanges(store, this.#memory, { prefix, cursor: lastId ?? cursor }, changed);

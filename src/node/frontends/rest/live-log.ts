@@ -4,9 +4,8 @@
  */
 import type { Steps } from '../../../base/steps.js';
 import type { Operation } from '../../../protocol/operands.js';
-import type { Engine } from '../../../store/engine.js';
-import type { Log } from '../../../store/data-types/handles/log.js';
-import type { Stream } from '../../../store/data-types/handles/stream.js';
+import type { Service } from '../../service/service.js';
+import type { Log, Stream } from '../../../store/api/handles.js';
 import type { Target } from '../../service/target.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import type { LiveEvent, LiveSource } from './event-stream.js';
@@ -17,7 +16,7 @@ import { encodeJson } from './json-answer.js';
  * the cursor in `operation`. The constructor throws if the key is invalid.
  */
 export class LiveLog implements LiveSource {
-  readonly #store: Engine;
+  readonly #service: Service;
   readonly #memory: ConnectionMemory;
   readonly #target: Target;
   /** The read `since`. Its `value` is the cursor, which advances with each page. */
@@ -26,24 +25,24 @@ export class LiveLog implements LiveSource {
   readonly #unwatch: () => void;
 
   constructor(
-    store: Engine,
+    service: Service,
     memory: ConnectionMemory,
     target: Target,
     operation: Operation,
     changed: () => void,
     cursor: string | undefined,
   ) {
-    this.#store = store;
+    this.#service = service;
     this.#memory = memory;
     this.#target = target;
     this.#operation = { ...operation, value: cursor ?? operation.value };
     this.#changed = changed;
-    this.#unwatch = store.watch(target.type, target.name, changed);
+    this.#unwatch = service.store.watch(target.type, target.name, changed);
   }
 
   /** Returns the next page as an event, and advances the cursor; undefined if there is nothing new. */
   *next(): Steps<LiveEvent | undefined> {
-    const page = (this.#target.handle(this.#store) as Log | Stream).lazySince(
+    const page = (this.#target.handle(this.#service.store) as Log | Stream).lazySince(
       this.#operation.value as string | undefined,
     );
     // An empty page is sent only to report `missed`: the log's cap has dropped entries before the client received them.

@@ -10,10 +10,8 @@ import { fromBase64url, toBase64url } from '../../../base/base64url.js';
 import { fromUtf8, utf8 } from '../../../base/text.js';
 import { MerganserError } from '../../../base/error.js';
 import type { Batches } from '../../../base/steps.js';
-import type { Value } from '../../../base/value.js';
-import type { AnyDocument, Entry } from '../../../store/features/collections/collection.js';
-import { checkOrder, sortKeyOf } from '../../../store/features/collections/sort-order.js';
-import { kindOf, orderedPart, UNORDERED } from '../../../store/features/collections/value-order.js';
+import { placeOf } from '../../../store/api/query-place.js';
+import type { AnyDocument, Entry } from '../../../store/api/requests.js';
 import type { HeaderList } from '../../http/whole-answer.js';
 
 export interface PageOptions {
@@ -43,31 +41,10 @@ export function* withNextPage(
     yield part;
   }
   if (last === undefined || count < limit) return;
+  const place = toBase64url(utf8(JSON.stringify({ ...placeOf(last, order), order })));
   // Replaces `after=PLACE`, or the bare `after` of the first page.
-  const next = url.replace(/([?&]after)(?:=[^&]*)?(?=&|$)/, `$1=${placeOf(last, order)}`);
+  const next = url.replace(/([?&]after)(?:=[^&]*)?(?=&|$)/, `$1=${place}`);
   headers.push('link', `<${next}>; rel="next"`);
-}
-
-/** Encodes the place of a document for the parameter `after`: its id, its sort value, and the order. */
-function placeOf({ id, doc }: Entry<AnyDocument>, order: string): string {
-  const checked = checkOrder(order);
-  const { value: first, further = [] } = sortKeyOf(checked, id, doc);
-  // A document with only these fields: for `order=user.age` it is { user: { age: 30 } }.
-  const fields = Object.create(null) as Record<string, unknown>;
-  for (const [i, { field }] of [checked, ...(checked.further ?? [])].entries()) {
-    const value = i === 0 ? first : further[i - 1];
-    if (value === undefined) continue;
-    let parent = fields;
-    for (const name of field.path.slice(0, -1)) parent = (parent[name] ??= Object.create(null)) as typeof fields;
-    parent[field.path.at(-1) as string] ??= shortened(value);
-  }
-  return toBase64url(utf8(JSON.stringify({ id, doc: fields, order })));
-}
-
-/** Keeps the URL short: a string is cut to the prefix that determines its order, and all objects sort alike. */
-function shortened(value: Value): unknown {
-  if (kindOf(value) === UNORDERED) return Object.create(null);
-  return typeof value === 'string' ? orderedPart(value) : value;
 }
 
 /** Reads the parameter `after`: the end of the previous page; null if it is empty. Errors: BAD_ARGUMENT. */

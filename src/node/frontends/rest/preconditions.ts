@@ -10,7 +10,7 @@ import { MerganserError } from '../../../base/error.js';
 import { MISSING, type VersionCondition } from '../../../base/transaction-conditions.js';
 import { checkKey } from '../../../base/key.js';
 import type { TypeName } from '../../../crdt/crdt.js';
-import type { Engine } from '../../../store/engine.js';
+import type { FrontendStore } from '../../../store/api/frontend-store.js';
 import type { Permissions } from '../../access/permissions.js';
 import type { Command } from './command.js';
 
@@ -18,7 +18,7 @@ import type { Command } from './command.js';
 const WITHOUT_TAG: ReadonlySet<TypeName> = new Set(['gauge', 'presence', 'window']);
 
 /** The entity tag of a key; undefined if it has none. */
-export function entityTag(store: Engine, type: TypeName, key: string): string | undefined {
+export function entityTag(store: FrontendStore, type: TypeName, key: string): string | undefined {
   if (WITHOUT_TAG.has(type)) return undefined;
   try {
     const version = store.version(key);

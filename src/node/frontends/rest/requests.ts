@@ -126,7 +126,7 @@ export class DataRequests implements Frontend {
     this.#host = host;
     this.#recentReads = new RecentReads(host.readOrder);
     this.#longBodies = new LongBodies(host.connectionMemory);
-    this.#values = new ValueAnswers(host.service.store, host.connectionMemory);
+    this.#values = new ValueAnswers(host.service, host.connectionMemory);
     this.#streams = new EventStreams(host.service, host.connectionMemory);
   }
 

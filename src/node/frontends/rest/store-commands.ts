@@ -20,7 +20,7 @@ import { Op } from '../../../protocol/methods.js';
 import { operationOf } from '../../../protocol/operation-codec.js';
 import type { Operation } from '../../../protocol/operands.js';
 import { TransactionWriter } from '../../../protocol/transaction.js';
-import type { Engine } from '../../../store/engine.js';
+import type { FrontendStore } from '../../../store/api/frontend-store.js';
 import { Target } from '../../service/target.js';
 import { type Address, addressIn, isDataUrl, refuseParameters } from '../../http/address.js';
 import { readCollection, writeCollection } from './collections.js';
@@ -52,7 +52,7 @@ function translateKeysRead({ key, element, parameters }: Address): Command {
     if (limit !== undefined || after !== undefined) return command;
     return { ...command, read: (store) => checkAllKeys(store.keys(prefix, { limit: PAGE_KEYS + 1 })) };
   }
-  const describe = (store: Engine): unknown => {
+  const describe = (store: FrontendStore): unknown => {
     const settings = store.settings(key);
     if (settings === undefined) return undefined;
     const ttl = store.ttl(key);
@@ -110,7 +110,7 @@ function refuseElement(element: string | undefined): void {
 }
 
 /** Translates the body of a POST to `/v1/transaction`. Errors: BAD_ARGUMENT, NOT_ALLOWED, those of the writes. */
-export function transactionCommand(store: Engine, permissions: Permissions, body: unknown): Command {
+export function transactionCommand(store: FrontendStore, permissions: Permissions, body: unknown): Command {
   const conditions: VersionCondition[] = [];
   const commands: Command[] = [];
   const requests = checkArray(TRANSACTION_FORM, openValue(body) as readonly unknown[]);
@@ -131,7 +131,7 @@ export function transactionCommand(store: Engine, permissions: Permissions, body
 
 /** Translates one request of a transaction. A GET reads nothing; it only adds a condition on the version of its key. */
 function translateTransactionPart(
-  store: Engine,
+  store: FrontendStore,
   permissions: Permissions,
   request: unknown,
 ): { readonly write: Command | undefined; readonly conditions: readonly VersionCondition[] } {
@@ -167,7 +167,7 @@ export function translateRead(address: Address): Command {
 }
 
 /** Translates a write by the first part of its path. Errors: BAD_ARGUMENT, and those of the operands. */
-export function translateWrite(store: Engine, verb: Verb, address: Address, body: unknown): Command {
+export function translateWrite(store: FrontendStore, verb: Verb, address: Address, body: unknown): Command {
   if (address.resource === 'keys') return translateKeyWrite(verb, address, body);
   if (address.resource === 'collections') return writeCollection(verb, address, body, store);
   return leaseCommand(verb, address, body) ?? writeCommand(verb, address, body);

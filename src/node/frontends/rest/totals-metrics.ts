@@ -1,6 +1,5 @@
 /** Writes a total in the text format of Prometheus. The names of metrics are fixed; all texts of users are label values. */
-import type { TotalsResult } from '../../../store/features/totals/tally.js';
-import type { GroupKey, TotalsOptions, TotalsRow } from '../../../store/features/totals/totals-request.js';
+import type { GroupKey, TotalsOptions, TotalsResult, TotalsRow } from '../../../store/api/requests.js';
 import type { TextForm } from './command.js';
 
 type Labels = readonly (readonly [name: string, value: string])[];

@@ -3,7 +3,7 @@ import { wrongArgument } from '../../../base/argument.js';
 import { MerganserError } from '../../../base/error.js';
 import { Op } from '../../../protocol/methods.js';
 import { toSentQuery, toSentSelection } from '../../../protocol/query-codec.js';
-import { PREFIX_OPTIONS, QUERY_OPTIONS, type TotalsOptions } from '../../../store/features/totals/totals-request.js';
+import { PREFIX_OPTIONS, QUERY_OPTIONS, type TotalsOptions } from '../../../store/api/requests.js';
 import { type Address, refuseParameters, takeSwitch } from '../../http/address.js';
 import { collectionCommand, COMPARISON, conditionsIn, consumeParameter, queryIn } from './collections.js';
 import { type Command, parameterOf } from './command.js';

@@ -17,7 +17,7 @@ import { MerganserError } from '../../../base/error.js';
 import type { Steps } from '../../../base/steps.js';
 import { Op, typeOf } from '../../../protocol/methods.js';
 import { totalLength, type Pieces } from '../../../protocol/pieces.js';
-import type { Engine } from '../../../store/engine.js';
+import type { Service } from '../../service/service.js';
 import { performRead } from '../../service/operations.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import { type Attempt, LONG_ANSWER_BYTES } from '../../memory/read-pace.js';
@@ -39,11 +39,11 @@ type Form = '-json' | '-bytes';
 export const HEADERS: Readonly<HeaderList> = ['cache-control', 'no-cache', 'x-content-type-options', 'nosniff'];
 
 export class ValueAnswers {
-  readonly #store: Engine;
+  readonly #service: Service;
   readonly #memory: ConnectionMemory;
 
-  constructor(store: Engine, memory: ConnectionMemory) {
-    this.#store = store;
+  constructor(service: Service, memory: ConnectionMemory) {
+    this.#service = service;
     this.#memory = memory;
   }
 
@@ -73,7 +73,7 @@ export class ValueAnswers {
     const { 'if-none-match': ifNoneMatch, 'if-match': ifMatch } = request.headers;
 
     // 1. Reuse the cached answer for this URL if its *stamp* still matches: a number that changes with the result.
-    const stamp = command.stamp?.(this.#store);
+    const stamp = command.stamp?.(this.#service.store);
     const isConditional = ifNoneMatch !== undefined || ifMatch !== undefined;
     if (cached !== undefined && cached.stamp === stamp && !isConditional)
       return sendWhole(response, 200, cached.headers, cached.body);
@@ -82,7 +82,7 @@ export class ValueAnswers {
     const { target, operation, read: customRead, page } = command;
     // Only the methods of a data type get an entity tag. Queries and listings of keys have no version.
     const isReadOfType = typeOf(operation.code) !== undefined;
-    const tag = isReadOfType ? entityTag(this.#store, target.type, target.name) : undefined;
+    const tag = isReadOfType ? entityTag(this.#service.store, target.type, target.name) : undefined;
     // `If-Match: *` matches any value, even one without a tag. If there is no value, the answer is NOT_FOUND.
     if (ifMatch !== undefined && ifMatch !== '*' && !matches(ifMatch, tag))
       throw new MerganserError('VERSION_CHANGED', `${url} does not have the version that If-Match names`);
@@ -94,7 +94,8 @@ export class ValueAnswers {
     }
 
     // 3. Read the value. Some commands bring a function that runs instead of their operation.
-    const result = customRead === undefined ? performRead(this.#store, target, operation) : customRead(this.#store);
+    const result =
+      customRead === undefined ? performRead(this.#service.store, target, operation) : customRead(this.#service.store);
     if (command.textForm !== undefined) return prepareText(response, result as Steps<unknown>, command.textForm);
     const value = decodeBytesOrScalar(result);
 

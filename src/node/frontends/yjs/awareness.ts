@@ -29,15 +29,14 @@
  */
 import { MerganserError } from '../../../base/error.js';
 import type { Steps } from '../../../base/steps.js';
-import type { PresenceShare } from '../../../store/data-types/handles/presence-share.js';
-import type { Member, Presence } from '../../../store/data-types/handles/presence.js';
-import type { Engine } from '../../../store/engine.js';
-import { RESERVED } from '../../../store/replica/reserved-names.js';
+import type { FrontendStore } from '../../../store/api/frontend-store.js';
+import type { Member, Presence, PresenceShare } from '../../../store/api/handles.js';
+import { reservedPrefix } from '../../../store/api/reserved-data.js';
 import type { Timers } from '../../runtime/timers.js';
 import { type ClientState, decodeStatesInSteps, encodeStates, isPauseAfter, REMOVED } from './awareness-codec.js';
 
 /** The presence of a doc is an internal key, named by this prefix and the doc's key. */
-const PREFIX = RESERVED.awareness.prefix;
+const PREFIX = reservedPrefix('awareness');
 /** Maximum number of clients per doc that are shared with other nodes. */
 const MAX_SHARED = 1000;
 /** Maximum number of presence members that are read. They include this node's own members. */
@@ -77,7 +76,7 @@ interface KnownState extends ClientState {
 }
 
 export interface AwarenessOptions {
-  readonly store: Engine;
+  readonly store: FrontendStore;
   readonly key: string;
   readonly timers: Timers;
   readonly isConnected: (editor: object) => boolean;

@@ -31,9 +31,8 @@ import * as decoding from 'lib0/decoding';
 import type { WebSocket } from 'ws';
 import { type ErrorCode, MerganserError } from '../../../base/error.js';
 import { joinInSteps, type Steps } from '../../../base/steps.js';
-import type { Doc } from '../../../store/data-types/handles/doc.js';
-import type { Engine } from '../../../store/engine.js';
-import type { NewUpdate } from '../../../store/data-types/yjs/yjs-document.js';
+import type { FrontendStore } from '../../../store/api/frontend-store.js';
+import type { Doc, NewUpdate } from '../../../store/api/handles.js';
 import type { TurnQueue } from '../../runtime/turn-queue.js';
 import type { Timers } from '../../runtime/timers.js';
 import { closeToFreeMemory, type TcpConnection } from '../../memory/connection-memory.js';
@@ -94,7 +93,7 @@ const SYNC_CODE = operationCode('yjs', 'sync');
 const AWARENESS_CODE = operationCode('yjs', 'awareness');
 
 export interface RoomOptions {
-  readonly store: Engine;
+  readonly store: FrontendStore;
   readonly key: string;
   readonly timers: Timers;
   readonly recorder: Recorder;

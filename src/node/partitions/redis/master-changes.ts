@@ -232,7 +232,7 @@ export class MasterChanges {
 
   /** Returns a function that tells whether each copy that may become the master has the present writes of this one. */
   #trackWrites(partition: number, keyspace: Keyspace): () => boolean {
-    const written = keyspace.store.replica.vv.clone();
+    const written = keyspace.service.store.replica.vv.clone();
     const asked = new Set<Member>();
     return () => {
       const { held, map, self } = this.#partitions;

@@ -1,6 +1,7 @@
 /**
  * Reads a map, set, sorted set, list or stream on bytes. It is a cursor: `find` and `next` move it to an element, whose
- * name and value are then read in place. element-writes.ts has the changes.
+ * name and value are then read in place. element-writes.ts has the changes, and api/element-cursor.ts offers both to
+ * front ends.
  *
  *   const fields = store.elements(map.tag, key);
  *   for (let left = fields.selectAll(); left > 0; left--) use(fields.next().name, fields.text);
@@ -167,6 +168,16 @@ export class Elements {
 
   get name(): Span {
     return this.replica.cells.nameSpan(this.cell);
+  }
+
+  /** The position of the current element in the order. */
+  get rank(): number | undefined {
+    return this.order?.rank(this.cell);
+  }
+
+  /** The number of members with a lower score. With `orEqual`, those with this score count too. */
+  countBelow(limit: number, orEqual: boolean): number {
+    return this.order?.countBelow(limit, orEqual) ?? 0;
   }
 
   get score(): number {

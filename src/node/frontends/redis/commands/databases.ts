@@ -8,8 +8,8 @@
  * docs/build/redis.md about concurrent use in two regions.
  */
 import { databaseOf, DATABASES, markOf } from '../../../../base/databases.js';
-import { dataTypeOf } from '../../../../store/data-types/data-type.js';
-import type { Engine } from '../../../../store/engine.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
+import { hasOwnContent } from '../../../../store/api/key-types.js';
 import { type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { moveKey, sourceOf } from '../keys/copy-key.js';
 import { RedisError } from '../resp/redis-error.js';
@@ -69,7 +69,7 @@ export function databaseIn({ route }: Context, request: Request, i: number, erro
 }
 
 /** Calls `visit` with the keys of one database that begin with `prefix`, which includes its mark. */
-export function forEachKey(store: Engine, database: number, prefix: string, visit: (key: string) => void): void {
+export function forEachKey(store: FrontendStore, database: number, prefix: string, visit: (key: string) => void): void {
   // The store would take a final `*` for a pattern.
   let end = prefix.length;
   while (prefix[end - 1] === '*') end--;
@@ -98,10 +98,4 @@ function swapDatabases({ store }: Context, [first, second]: readonly [string, st
       store.writeWholeKey(first + name, ofSecond);
     }
   });
-}
-
-/** Whether a key exists and owns its content. Gauges and presences do not: they consist of the shares of sessions. */
-export function hasOwnContent(store: Engine, key: string): boolean {
-  const type = store.type(key);
-  return type !== undefined && dataTypeOf(type).share === undefined;
 }

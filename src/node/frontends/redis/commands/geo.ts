@@ -6,7 +6,7 @@
  *
  * Cost of a search: proportional to the members in and near its area.
  */
-import type { Scored, Sorted } from '../../../../store/data-types/handles/sorted.js';
+import type { Scored, Sorted } from '../../../../store/api/handles.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../execution/command.js';
 import {
   distance,
@@ -25,7 +25,6 @@ import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
 import { replaceMembers } from './sorted-sets.js';
 import { sorted as sortedType } from '../../../../crdt/containers/sorted.js';
-import { setScore } from '../../../../store/writes/elements/element-writes.js';
 import { spanOf } from '../../../../base/span.js';
 
 const ADD_OPTIONS = ['nx', 'xx', 'ch'];
@@ -138,7 +137,7 @@ function add({ store, reply }: Context, request: Request): void {
     const isRefused = before === undefined ? options.has('xx') : options.has('nx');
     if (isRefused) continue;
     // Write even an unchanged score, so that it wins over an earlier change that is in flight from another region.
-    setScore(store.elements(sortedType.tag, sorted.key), spanOf(member), score);
+    store.elements(sortedType.tag, sorted.key).setScore(spanOf(member), score);
     if (before === undefined) added++;
     else if (before !== score) changed++;
   }

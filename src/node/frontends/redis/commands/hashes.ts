@@ -4,8 +4,9 @@
  */
 import type { ExpiryOptions } from '../../../../base/expiry-time.js';
 import { map as mapType } from '../../../../crdt/containers/map.js';
-import type { Engine } from '../../../../store/engine.js';
-import { MapHandle } from '../../../../store/data-types/handles/map.js';
+import type { ElementCursor, ElementReader } from '../../../../store/api/element-cursor.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
+import { MapHandle } from '../../../../store/api/handles.js';
 import { atLeast, type Command, type Commands, ONE_KEY, type Context } from '../execution/command.js';
 import { checkNames } from '../execution/request-keys.js';
 import { RedisError } from '../resp/redis-error.js';
@@ -15,10 +16,7 @@ import { replyPage, scanElements, scanOptions } from '../keys/scan.js';
 import { checkValues, storedValueOf, type Text, textOf } from '../strings/stored-text.js';
 import { addFloat, addTo, BOTH_COUNT, type StoredNumber, textOfCount } from '../strings/increments.js';
 import { checkType } from '../keys/types.js';
-import type { Elements } from '../../../../store/writes/elements/elements.js';
 import { commandsOn, currentText, removeNamed, replyName, replyValue } from '../containers/elements.js';
-import { forReading, isRow } from '../../../../store/writes/elements/row-elements.js';
-import { incrementPlainField, setInRow, setPlainField } from '../../../../store/writes/elements/element-writes.js';
 import { type Span, spanOf } from '../../../../base/span.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 
@@ -33,7 +31,7 @@ export const HASHES: Commands = {
   hmset: setCommand((reply) => reply.ok()),
   // HSETNX key field value
   hsetnx: write(4, LAST_WINS, (fields, request, { store, reply }) =>
-    reply.integer(forReading(fields).find(request.nameSpan(2)) ? 0 : setFields(store, request)),
+    reply.integer(fields.forReading().find(request.nameSpan(2)) ? 0 : setFields(store, request)),
   ),
   // HINCRBY key field increment
   hincrby: {
@@ -46,7 +44,7 @@ export const HASHES: Commands = {
       const n = request.clamped(3);
       const fields = store.elements(mapType.tag, request.keySpan(1));
       const sum =
-        Math.abs(n) < Number.MAX_SAFE_INTEGER ? incrementPlainField(fields, request.nameSpan(2), n) : undefined;
+        Math.abs(n) < Number.MAX_SAFE_INTEGER ? fields.incrementPlainField(request.nameSpan(2), n) : undefined;
       reply.integer(sum ?? addTo(numberIn(store, request), request.bigint(3), 'ERR hash value is not an integer'));
     },
   },
@@ -119,7 +117,7 @@ export const HASHES: Commands = {
   },
 };
 
-function replyField(reply: ReplyWriter, fields: Elements, name: Span): void {
+function replyField(reply: ReplyWriter, fields: ElementReader, name: Span): void {
   if (fields.find(name)) replyValue(reply, fields);
   else reply.null();
 }
@@ -136,12 +134,12 @@ function setCommand(answer: (reply: ReplyWriter, created: number) => void): Comm
   };
 }
 
-export function textOfField(store: Engine, map: MapHandle, field: string): Text | undefined {
+export function textOfField(store: FrontendStore, map: MapHandle, field: string): Text | undefined {
   const value = map.lazyGet(field);
   return typeof value === 'number' ? textOfCount(value, store, map.key, field) : textOf(value);
 }
 
-function numberIn(store: Engine, request: Request): StoredNumber {
+function numberIn(store: FrontendStore, request: Request): StoredNumber {
   const [map, field] = [store.map(request.key(1)), request.name(2)];
   return {
     store,
@@ -154,7 +152,7 @@ function numberIn(store: Engine, request: Request): StoredNumber {
 }
 
 /** Sets the pairs FIELD VALUE … after the key. Returns the number of new fields. */
-function setFields(store: Engine, request: Request): number {
+function setFields(store: FrontendStore, request: Request): number {
   if (request.count % 2 !== 0) throw new RedisError(`ERR wrong number of arguments for '${request.word(0)}' command`);
   checkFields(request);
   const fields = store.elements(mapType.tag, request.keySpan(1));
@@ -162,12 +160,12 @@ function setFields(store: Engine, request: Request): number {
   const time = store.commands.nextTimestamp();
   let hasReset = false;
   for (let i = 3; i < request.count && !hasReset; i += 2) hasReset = store.numbers.isReset(request.span(i));
-  const createdInRow = hasReset ? undefined : setInRow(fields, request, 2, time);
+  const createdInRow = hasReset ? undefined : fields.setInRow(request, 2, time);
   if (createdInRow !== undefined) return createdInRow;
   let created = 0;
   for (let i = 2; i < request.count; i += 2) {
     const isReset = hasReset && store.numbers.isReset(request.span(i + 1));
-    const outcome = isReset ? 'shared' : setPlainField(fields, request.nameSpan(i), request.span(i + 1), time);
+    const outcome = isReset ? 'shared' : fields.setPlainField(request.nameSpan(i), request.span(i + 1), time);
     if (outcome === 'created') created++;
     if (outcome !== 'shared') continue;
     if (!fields.find(request.nameSpan(i))) created++;
@@ -183,7 +181,7 @@ function checkFields(request: Request): void {
 }
 
 /** Replaces a field of any type. */
-export function setField(store: Engine, map: MapHandle, field: string, value: Uint8Array): void {
+export function setField(store: FrontendStore, map: MapHandle, field: string, value: Uint8Array): void {
   if (store.numbers.isReset(spanOf(value))) {
     store.numbers.resetField(map.key, field, storedValueOf(value) as string);
     return map.persist(field);
@@ -202,18 +200,18 @@ export function setField(store: Engine, map: MapHandle, field: string, value: Ui
  * Deleting the only field of a hash deletes the key and its expiry. Call this before such a deletion, to get the expiry
  * that the next write must set again. Undefined if the hash has other fields or no expiry.
  */
-function expiryToRestore(store: Engine, map: MapHandle): ExpiryOptions | undefined {
+function expiryToRestore(store: FrontendStore, map: MapHandle): ExpiryOptions | undefined {
   const expireAt = map.size() === 1 ? store.expiryTime(map.key) : undefined;
   return expireAt === undefined || expireAt === Number.POSITIVE_INFINITY ? undefined : { expireAt };
 }
 
-function removeFields(fields: Elements, request: Request, context: Context): void {
+function removeFields(fields: ElementCursor, request: Request, context: Context): void {
   const { client, store } = context;
   if (client.isInExec || client.isInScript) {
     checkNames(request, 2);
     for (let i = 2; i < request.count; i++) store.ids.noteRemoval('take', request.key(1), request.name(i));
   }
-  if (!isRow(fields)) return removeNamed(fields, request, context);
+  if (!fields.isRow) return removeNamed(fields, request, context);
   checkNames(request, 2);
   const sizeBefore = fields.size;
   const map = store.map(request.key(1));

@@ -13,19 +13,20 @@
  *   mergeNote   text for docs/build/redis.md: the outcome if two regions run the command concurrently
  */
 import { DATABASES, markOf } from '../../../../base/databases.js';
-import type { Engine } from '../../../../store/engine.js';
+import { databaseIn, forEachKey, SAME_KEY } from './databases.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
+import { KEY_POSITIONS } from '../../../../store/api/key-scan.js';
+import { hasOwnContent } from '../../../../store/api/key-types.js';
 import type { Client } from '../connections/client.js';
 import { scanPartitions } from '../keys/scan-partitions.js';
 import { ALL_KEYS, atLeast, type Commands, type Context, ONE_KEY, TWO_KEYS } from '../execution/command.js';
 import { copyKey, moveKey } from '../keys/copy-key.js';
-import { databaseIn, forEachKey, hasOwnContent, SAME_KEY } from './databases.js';
 import { Glob } from '../keys/glob.js';
 import { type Keyspace, sumOver } from '../keys/keyspace.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { checkKeys } from '../execution/request-keys.js';
-import { HASHES } from '../../../../store/replica/indexes/key-index.js';
 import { FIRST_PAGE, NO_CURSOR, type Page, replyPage, scanKeys, scanOptions } from '../keys/scan.js';
 import { redisTypeOf } from '../keys/types.js';
 
@@ -160,7 +161,7 @@ function scan({ keyspace, route, reply, client }: Context, request: Request): vo
 }
 
 /** Chooses a store, with a chance in proportion to its keys. Undefined if there are no keys. */
-function randomStore(context: Context): Engine | undefined {
+function randomStore(context: Context): FrontendStore | undefined {
   const keyspaces = keyspacesOf(context);
   const countOf = ({ store }: Keyspace): number => keyCountOf(store, context.client);
   let rest = Math.random() * sumOver(keyspaces, countOf);
@@ -168,7 +169,7 @@ function randomStore(context: Context): Engine | undefined {
 }
 
 /** The number of keys in the client's database. */
-function keyCountOf(store: Engine, { database }: Client): number {
+function keyCountOf(store: FrontendStore, { database }: Client): number {
   // Reading `size` first merges all pending data of other nodes, which `keyCounts` would not include yet.
   return store.size === 0 ? 0 : store.commands.keyCount(database);
 }
@@ -191,7 +192,7 @@ function randomKey(context: Context): void {
     emptyPages = 0;
     return isInDatabase(store, client, cell);
   };
-  const randomCursor = Math.floor(Math.random() * HASHES);
+  const randomCursor = Math.floor(Math.random() * KEY_POSITIONS);
   for (let cursor of [randomCursor, NO_CURSOR])
     do {
       if (emptyPages === MAX_EMPTY_PAGES) {
@@ -287,7 +288,7 @@ function flush(context: Context, request: Request, databases: readonly number[])
  * Whether the key of a cell is in the client's database. The database is encoded in a prefix of the key, so this reads
  * only the first four bytes and creates no string.
  */
-function isInDatabase({ commands }: Engine, { database }: Client, cell: number): boolean {
+function isInDatabase({ commands }: FrontendStore, { database }: Client, cell: number): boolean {
   return commands.databaseOf(cell) === database;
 }
 

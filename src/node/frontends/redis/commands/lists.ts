@@ -16,15 +16,8 @@ import type { Request } from '../resp/request.js';
 import { checkValues, storedValueOf } from '../strings/stored-text.js';
 import { list as listType } from '../../../../crdt/containers/list.js';
 import { toStorable } from '../../../../base/value.js';
-import type { Elements } from '../../../../store/writes/elements/elements.js';
+import type { ElementCursor, ElementReader } from '../../../../store/api/element-cursor.js';
 import { commandsOn, currentText, replyValue } from '../containers/elements.js';
-import {
-  notePop,
-  pushItem,
-  putItem,
-  removeCurrent,
-  removeRange,
-} from '../../../../store/writes/elements/element-writes.js';
 import { compareSpans, decodeSpan, type Span } from '../../../../base/span.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 
@@ -56,14 +49,14 @@ export const LISTS: Commands = {
     if (list.size === 0) throw new RedisError('ERR no such key');
     if (!findIndex(list, request.clamped(2))) throw new RedisError('ERR index out of range');
     // A copy, because the write may read other names.
-    putItem(list, decodeSpan(list.name), request.span(3));
+    list.putItem(decodeSpan(list.name), request.span(3));
     reply.ok();
   }),
   lrem: { arity: 4, keys: ONE_KEY, effects: ['read', 'write'], mergeNote: REMOVAL, run: removeMatches },
   ltrim: write(4, REMOVAL, (list, request, { reply }) => {
     const from = absolute(list, request.clamped(2));
-    removeRange(list, absolute(list, request.clamped(3)) + 1, list.size);
-    removeRange(list, 0, from);
+    list.removeRange(absolute(list, request.clamped(3)) + 1, list.size);
+    list.removeRange(0, from);
     reply.ok();
   }),
   lpop: pop('left'),
@@ -105,31 +98,31 @@ function push(end: End, { mustExist }: { readonly mustExist: boolean }): Command
       // Check the sizes of all values, from argument 2 on, before the first value is written.
       checkValues(request, 2);
       if (!mustExist || list.size > 0)
-        for (let i = 2; i < request.count; i++) pushItem(list, request.span(i), end === 'left');
+        for (let i = 2; i < request.count; i++) list.pushItem(request.span(i), end === 'left');
       reply.integer(list.size);
     },
   };
 }
 
 /** A negative index counts from the end. */
-function absolute(list: Elements, index: number): number {
+function absolute(list: ElementReader, index: number): number {
   return index < 0 ? list.size + index : index;
 }
 
 /** Moves to an element, and returns whether it exists. */
-function findIndex(list: Elements, index: number): boolean {
+function findIndex(list: ElementReader, index: number): boolean {
   const rank = absolute(list, index);
   if (list.selectRange(rank, rank + 1) === 0) return false;
   list.next();
   return true;
 }
 
-function findEnd(list: Elements, end: End): boolean {
+function findEnd(list: ElementReader, end: End): boolean {
   return findIndex(list, end === 'left' ? 0 : -1);
 }
 
 /** The indexes of the first `limit` elements with this text, among the `length` elements at one end. */
-function indexesOf(list: Elements, text: Span, end: End, limit: number, length: number = Infinity): number[] {
+function indexesOf(list: ElementReader, text: Span, end: End, limit: number, length: number = Infinity): number[] {
   const size = list.selectRange(0, list.size, end === 'right');
   const found: number[] = [];
   for (let i = 0; i < size && i < length && found.length < limit; i++)
@@ -161,7 +154,7 @@ function removeMatches({ store, reply }: Context, request: Request): void {
     count === 0 ? Infinity : Math.abs(count),
   );
   // The highest index comes first, so that the others stay valid.
-  for (const index of count < 0 ? found : found.reverse()) removeRange(list, index, index + 1);
+  for (const index of count < 0 ? found : found.reverse()) list.removeRange(index, index + 1);
   reply.integer(found.length);
 }
 
@@ -208,12 +201,12 @@ function positions({ store, reply }: Context, request: Request): void {
 }
 
 /** Replies with `count` elements, the outermost first, and removes them. The list must have that many. */
-function popItems(reply: ReplyWriter, list: Elements, end: End, count: number): void {
-  notePop(list);
+function popItems(reply: ReplyWriter, list: ElementCursor, end: End, count: number): void {
+  list.notePop();
   const from = end === 'left' ? 0 : list.size - count;
   list.selectRange(from, from + count, end === 'right');
   for (let i = 0; i < count; i++) replyValue(reply, list.next());
-  removeRange(list, from, from + count);
+  list.removeRange(from, from + count);
 }
 
 /** LPOP and RPOP: KEY [COUNT]. With a count, the reply is a list. */
@@ -291,12 +284,12 @@ function blockingMove(arity: number, endsIn: (request: Request) => Ends): Comman
 function moveOne({ store, reply }: Context, source: Span | string, target: Span | string, [from, to]: Ends): boolean {
   const list = store.elements(listType.tag, source);
   if (!findEnd(list, from)) return false;
-  notePop(list);
+  list.notePop();
   // The removal comes last, because the reply and the insertion can fail.
   replyValue(reply, list);
   const value = toStorable(list.copyOfValue());
-  pushItem(store.elements(listType.tag, target), value, to === 'left');
-  removeCurrent(list);
+  store.elements(listType.tag, target).pushItem(value, to === 'left');
+  list.removeCurrent();
   return true;
 }
 

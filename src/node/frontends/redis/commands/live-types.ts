@@ -12,12 +12,9 @@
  */
 import { clearTimeout, setTimeout } from '../../../runtime/real-time.js';
 import type { MerganserError } from '../../../../base/error.js';
-import { Bounded } from '../../../../store/data-types/handles/bounded.js';
-import type { PresenceShare } from '../../../../store/data-types/handles/presence-share.js';
+import { Bounded, noSuchLease, Presence, type PresenceShare } from '../../../../store/api/handles.js';
 import { atLeast, type Blocked, type Command, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { toValue } from '../../../../base/value.js';
-import { Presence } from '../../../../store/data-types/handles/presence.js';
-import { noSuchLease } from '../../../../store/data-types/shares/leases.js';
 import { LEASE_ARRIVAL_MS, mayStillArrive, mustCreateLater } from '../../../service/leases.js';
 import { amountIn } from './live-arguments.js';
 import { LOGS_AND_WINDOWS } from './logs-and-windows.js';

@@ -1,5 +1,5 @@
 /** The `MG.` commands for capped logs and windows. The comment of each handler begins with the syntax of its arguments. */
-import { Window } from '../../../../store/data-types/handles/window.js';
+import { Window } from '../../../../store/api/handles.js';
 import { atLeast, type Command, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import type { Request } from '../resp/request.js';
 import { storedValueOf, textOf } from '../strings/stored-text.js';

@@ -1,8 +1,7 @@
 /** MEMORY STATS and MEMORY USAGE, which tools use to find large keys. */
-import { dataTypeOf } from '../../../../store/data-types/data-type.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
+import { elementCountOf, tagOfType } from '../../../../store/api/key-types.js';
 import type { TypeName } from '../../../../crdt/crdt.js';
-import type { Engine } from '../../../../store/engine.js';
-import { ContainerHandle } from '../../../../store/data-types/handles/container.js';
 import { atLeast, type Commands, type Context, KEY_OF_SUBCOMMAND, withSubcommands } from '../execution/command.js';
 import { sumOver } from '../keys/keyspace.js';
 import { syntaxError } from '../resp/redis-error.js';
@@ -63,8 +62,8 @@ function bytesOfKey({ store, strings }: Context, key: string, samples: number): 
   if (type === undefined) return undefined;
   const bytes = CELL_BYTES + Buffer.byteLength(key);
   if (isString(type)) return bytes + strings.bytes(key).length;
-  const handle: unknown = store.open(type, key);
-  if (!(handle instanceof ContainerHandle)) return bytes;
+  const size = elementCountOf(store, type, key);
+  if (size === undefined) return bytes;
   const { names = [], values = [] } = sampleOf(store, key, type, samples);
   const count = Math.max(names.length, values.length);
   let sampleBytes = count * CELL_BYTES;
@@ -77,12 +76,12 @@ function bytesOfKey({ store, strings }: Context, key: string, samples: number): 
     sampleBytes += Buffer.byteLength(name) + length;
   }
   const bytesPerElement = sampleBytes / Math.max(1, count);
-  return bytes + Math.round(bytesPerElement * handle.size());
+  return bytes + Math.round(bytesPerElement * size);
 }
 
 /** Samples the first elements of a key. Returns `values` for a list or stream, and `names` for other types. */
 function sampleOf(
-  store: Engine,
+  store: FrontendStore,
   key: string,
   type: TypeName,
   samples: number,
@@ -92,5 +91,5 @@ function sampleOf(
     const found = values.listRange(0, Math.min(samples, values.size()));
     return { values: found.toArray().map(({ value }) => value) };
   }
-  return scanElements(store, dataTypeOf(type).crdt.tag, key, { ...FIRST_PAGE, count: samples });
+  return scanElements(store, tagOfType(type), key, { ...FIRST_PAGE, count: samples });
 }

@@ -21,9 +21,8 @@ import type { Request } from '../resp/request.js';
 import { replyPage, scanElements, scanOptions } from '../keys/scan.js';
 import { difference, type Input, inputOfSet, intersection } from '../containers/set-algebra.js';
 import { checkType } from '../keys/types.js';
-import type { Elements } from '../../../../store/writes/elements/elements.js';
+import type { ElementReader } from '../../../../store/api/element-cursor.js';
 import { commandsOn, removeNamed, replyName } from '../containers/elements.js';
-import { addElement, removeCurrent } from '../../../../store/writes/elements/element-writes.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 
 const ADD_WINS_NOTE = 'an addition wins over a removal';
@@ -43,7 +42,7 @@ export const SETS: Commands = {
     ...write(atLeast(3), ADD_WINS_NOTE, (set, request, { reply }) => {
       checkNames(request, 2);
       let count = 0;
-      for (let i = 2; i < request.count; i++) if (addElement(set, request.nameSpan(i))) count++;
+      for (let i = 2; i < request.count; i++) if (set.addElement(request.nameSpan(i))) count++;
       reply.integer(count);
     }),
     addsItems: true,
@@ -68,8 +67,8 @@ export const SETS: Commands = {
       const isThere = from.find(request.nameSpan(3));
       if (isThere) {
         // The removal comes last, because the addition can fail.
-        addElement(to, request.nameSpan(3));
-        if (to.container !== from.container) removeCurrent(from);
+        to.addElement(request.nameSpan(3));
+        if (!to.hasKeyOf(from)) from.removeCurrent();
       }
       reply.oneOrZero(isThere);
     },
@@ -114,7 +113,7 @@ export const SETS: Commands = {
 };
 
 /** Replies with a random element or null. Returns whether there is one. */
-function replyRandom(reply: ReplyWriter, set: Elements): boolean {
+function replyRandom(reply: ReplyWriter, set: ElementReader): boolean {
   const isFound = set.findRandom(Math.random);
   if (isFound) replyName(reply, set.name);
   else reply.null();
@@ -126,7 +125,7 @@ function popRandom(context: Context, request: Request): void {
   const { store, reply } = context;
   if (request.count === 2) {
     const elements = store.elements(setType.tag, request.keySpan(1));
-    if (replyRandom(reply, elements)) removeCurrent(elements);
+    if (replyRandom(reply, elements)) elements.removeCurrent();
     return;
   }
   const set = store.set(request.key(1));

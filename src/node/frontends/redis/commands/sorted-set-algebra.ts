@@ -4,7 +4,7 @@
  * `parseAndCombine` does the work: it opens each key as an `Input` (its members with weighted scores), applies an
  * `Operation`, and sorts the result.
  */
-import type { Scored } from '../../../../store/data-types/handles/sorted.js';
+import type { Scored } from '../../../../store/api/handles.js';
 import {
   atLeast,
   type Command,

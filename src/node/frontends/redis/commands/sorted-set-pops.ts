@@ -4,8 +4,7 @@ import { bytesOfName } from '../keys/names.js';
 import { beginPopped, blockingMultiPop, blockingPop, multiPop, popCount, type Popping } from '../containers/pops.js';
 import { beginMembers, type Layout, replySelected } from '../containers/sorted-replies.js';
 import { sorted as sortedType } from '../../../../crdt/containers/sorted.js';
-import type { Elements } from '../../../../store/writes/elements/elements.js';
-import { removeRange } from '../../../../store/writes/elements/element-writes.js';
+import type { ElementCursor } from '../../../../store/api/element-cursor.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 
 /** The end from which a command pops: the lowest or the highest scores. */
@@ -25,10 +24,10 @@ export const SORTED_SET_POPS: Commands = {
 };
 
 /** Replies with `count` members, the outermost first, and removes them. The set must have that many. */
-function popMembers(reply: ReplyWriter, sorted: Elements, end: End, count: number, layout: Layout): void {
+function popMembers(reply: ReplyWriter, sorted: ElementCursor, end: End, count: number, layout: Layout): void {
   const from = end === 'min' ? 0 : sorted.size - count;
   replySelected(reply, sorted, sorted.selectRange(from, from + count, end === 'max'), layout);
-  removeRange(sorted, from, from + count);
+  sorted.removeRange(from, from + count);
 }
 
 /** ZPOPMIN and ZPOPMAX: KEY [COUNT] */

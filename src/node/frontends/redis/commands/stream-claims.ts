@@ -7,8 +7,7 @@
  * assembled from the items of the entries that were really claimed.
  */
 import { FIRST_ID } from '../../../../crdt/containers/stream-id.js';
-import type { PendingEntry, StreamGroup } from '../../../../store/data-types/handles/stream-group.js';
-import type { Stream } from '../../../../store/data-types/handles/stream.js';
+import type { PendingEntry, Stream, StreamGroup } from '../../../../store/api/handles.js';
 import { atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { LongReplyError, RedisError, syntaxError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';

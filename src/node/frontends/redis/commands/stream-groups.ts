@@ -11,8 +11,7 @@
  *   mergeNote   text for docs/build/redis.md: the outcome if two regions run the command concurrently
  */
 import { DEFAULT_MAX_SKEW_MS } from '../../../../base/limits.js';
-import type { PendingEntry, StreamGroup } from '../../../../store/data-types/handles/stream-group.js';
-import type { Stream } from '../../../../store/data-types/handles/stream.js';
+import type { PendingEntry, Stream, StreamGroup } from '../../../../store/api/handles.js';
 import {
   atLeast,
   type Command,

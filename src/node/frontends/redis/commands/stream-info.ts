@@ -4,10 +4,14 @@
  * `reply.map(n)` announces n pairs of a name and a value, and the following calls must write exactly that many.
  */
 import { FIRST_ID } from '../../../../crdt/containers/stream-id.js';
-import type { StreamEntry } from '../../../../store/data-types/handles/stream-cells.js';
-import type { Progress } from '../../../../store/data-types/handles/group-progress.js';
-import type { Consumer, PendingEntry, StreamGroup } from '../../../../store/data-types/handles/stream-group.js';
-import type { Stream } from '../../../../store/data-types/handles/stream.js';
+import type {
+  Consumer,
+  PendingEntry,
+  Progress,
+  Stream,
+  StreamEntry,
+  StreamGroup,
+} from '../../../../store/api/handles.js';
 import {
   atLeast,
   type Command,

@@ -13,8 +13,8 @@
  *   mergeNote   text for docs/build/redis.md: the outcome if two regions run the command concurrently
  */
 import { FIRST_ID, isAfter, isNumber, nextId } from '../../../../crdt/containers/stream-id.js';
-import type { StreamEntry } from '../../../../store/data-types/handles/stream-cells.js';
-import type { Stream } from '../../../../store/data-types/handles/stream.js';
+import type { ElementCursor } from '../../../../store/api/element-cursor.js';
+import type { Stream, StreamEntry } from '../../../../store/api/handles.js';
 import {
   atLeast,
   type Blocked,
@@ -32,15 +32,7 @@ import { fieldsIn, replyCurrentEntry, replyCurrentId } from '../streams/stream-e
 import { type Found, readOptions, replyFound, replyIfFound } from '../streams/xread.js';
 import { excessOf, parseTrimming, type Trimming } from '../streams/stream-trimming.js';
 import { checkType } from '../keys/types.js';
-import {
-  addEntry,
-  entryCountOf,
-  largestIdOf,
-  rankOfId,
-  removeOldest,
-} from '../../../../store/writes/elements/stream-entries.js';
 import { stream as streamType } from '../../../../crdt/containers/stream.js';
-import type { Elements } from '../../../../store/writes/elements/elements.js';
 
 const REMOVAL_NOTE = 'removes the entries that have arrived in this region; concurrent ones survive';
 const NO_LARGER_ID = 'ERR The stream has exhausted the last possible ID, unable to add more items';
@@ -79,7 +71,7 @@ export const STREAMS: Commands = {
       if (trimming === undefined || end !== request.count) throw syntaxError();
       const stream = store.elements(streamType.tag, request.keySpan(1));
       const count = excessOf(stream, trimming);
-      removeOldest(stream, count);
+      stream.removeOldest(count);
       reply.integer(count);
     },
   },
@@ -88,7 +80,7 @@ export const STREAMS: Commands = {
     arity: 2,
     keys: ONE_KEY,
     effects: ['read'],
-    run: ({ store, reply }, request) => reply.integer(entryCountOf(store.elements(streamType.tag, request.keySpan(1)))),
+    run: ({ store, reply }, request) => reply.integer(store.elements(streamType.tag, request.keySpan(1)).entryCount),
   },
   xrange: range({ isReversed: false }),
   xrevrange: range({ isReversed: true }),
@@ -127,14 +119,14 @@ function xadd({ store, reply }: Context, request: Request): void {
   const stream = store.elements(streamType.tag, request.keySpan(1));
   const id = request.is(end, '*') ? undefined : parseExplicitId(stream, request.text(end));
   if (mustExist && !stream.exists) return reply.null();
-  if (!addEntry(stream, fieldsIn(request, end + 1), id)) throw new RedisError(NO_LARGER_ID);
+  if (!stream.addEntry(fieldsIn(request, end + 1), id)) throw new RedisError(NO_LARGER_ID);
   replyCurrentId(reply, stream);
-  if (trimming !== undefined) removeOldest(stream, excessOf(stream, trimming));
+  if (trimming !== undefined) stream.removeOldest(excessOf(stream, trimming));
 }
 
 /** The ID that a client has given for a new entry. `5-*` stands for the next free ID with the time 5. Errors: ERR. */
-function parseExplicitId(stream: Elements, text: string): string {
-  const last = largestIdOf(stream);
+function parseExplicitId(stream: ElementCursor, text: string): string {
+  const last = stream.largestId;
   const [ms = '', sequence] = text.split('-');
   const id = sequence === '*' && isNumber(ms) ? nextIdAt(ms, last) : parseId(text);
   if (id === FIRST_ID) throw new RedisError('ERR The ID specified in XADD must be greater than 0-0');
@@ -194,8 +186,8 @@ function range({ isReversed }: { readonly isReversed: boolean }): Command {
       if (!hasCount && request.count !== 4) throw syntaxError();
       const limit = hasCount ? Math.max(0, request.clamped(5)) : Infinity;
       const stream = store.elements(streamType.tag, request.keySpan(1));
-      const from = rankOfId(stream, lower.id, lower.isExcluded);
-      const to = rankOfId(stream, upper.id, !upper.isExcluded);
+      const from = stream.rankOfId(lower.id, lower.isExcluded);
+      const to = stream.rankOfId(upper.id, !upper.isExcluded);
       const count = Math.min(limit, stream.selectRange(from, to, isReversed));
       reply.array(count);
       for (let i = 0; i < count; i++) replyCurrentEntry(reply, stream.next());

@@ -3,7 +3,7 @@
  * are public, because the commands read and set them directly. connection.ts owns the socket.
  */
 import { markOf } from '../../../../base/databases.js';
-import type { KeyWatch } from '../../../../store/features/key-watches.js';
+import type { KeyWatch } from '../../../../store/api/handles.js';
 import { NO_PERMISSIONS, type Permissions } from '../../../access/permissions.js';
 import type { Shares } from '../../../service/shares.js';
 import { unpooled } from '../../../runtime/unpooled.js';

@@ -14,7 +14,7 @@
  */
 import { MerganserError } from '../../../../base/error.js';
 import type { BuiltIn } from '../../../../crdt/crdt.js';
-import type { Engine } from '../../../../store/engine.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
 import { type Cleanup, CleanupQueue } from '../../../runtime/cleanup-queue.js';
 import { runInTurns, type TurnQueue } from '../../../runtime/turn-queue.js';
 import type { InternalErrors } from '../../../runtime/internal-errors.js';
@@ -62,7 +62,7 @@ interface Queue {
 }
 
 export class WaitingClients {
-  readonly #store: Engine;
+  readonly #store: FrontendStore;
   /** Runs work in later turns of the event loop. */
   readonly #turns: TurnQueue;
   /** Removes ended waiters from their queues, spread over several turns if they have many keys. */
@@ -80,7 +80,7 @@ export class WaitingClients {
   /** Number of waiting clients. */
   count = 0;
 
-  constructor(store: Engine, turns: TurnQueue, internalErrors: InternalErrors) {
+  constructor(store: FrontendStore, turns: TurnQueue, internalErrors: InternalErrors) {
     this.#store = store;
     this.#turns = turns;
     this.#cleanups = new CleanupQueue(internalErrors);
@@ -103,7 +103,7 @@ export class WaitingClients {
 
   /**
    * Adds a waiting client. Returns a function that ends the wait; the caller must call it exactly once, also after a
-   * successful attempt. Errors: as `Engine.watch`; the client is then not added.
+   * successful attempt. Errors: as `FrontendStore.watch`; the client is then not added.
    * @param wait undefined for a command that waits for no key, such as WAIT. The client is then only added to `count`
    * @param attempt retries the command; called when one of its keys has changed
    */

@@ -1,5 +1,5 @@
 /** Replies with random fields, elements or members, for HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. */
-import type { ContainerHandle } from '../../../../store/data-types/handles/container.js';
+import type { ContainerHandle } from '../../../../store/api/handles.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';

@@ -5,8 +5,7 @@
  *
  * Cost: the number of inputs times the members of the smallest (intersection), or at most of the first (difference).
  */
-import type { SetHandle } from '../../../../store/data-types/handles/set.js';
-import type { Scored, Sorted } from '../../../../store/data-types/handles/sorted.js';
+import type { Scored, SetHandle, Sorted } from '../../../../store/api/handles.js';
 
 /** Member → its score. */
 export type Scores = ReadonlyMap<string, number>;

@@ -4,7 +4,7 @@
  */
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import { floatIn, type Request } from '../resp/request.js';
-import type { Elements } from '../../../../store/writes/elements/elements.js';
+import type { ElementReader } from '../../../../store/api/element-cursor.js';
 import { unescapedName } from './elements.js';
 import { compareSpans, spanOf } from '../../../../base/span.js';
 
@@ -30,14 +30,14 @@ export function ranksIn(
   minAt: number,
   maxAt: number,
   isReversed = false,
-): (sorted: Elements) => Ranks {
+): (sorted: ElementReader) => Ranks {
   if (by === 'lex') return (sorted) => ranksByName(sorted, request.bytesAt(minAt), request.bytesAt(maxAt));
   if (by === 'score') {
     const low = scoreBound(request, minAt);
     const high = scoreBound(request, maxAt);
-    return ({ order }) => [
-      order?.countBelow(low.score, low.isExclusive) ?? 0,
-      order?.countBelow(high.score, !high.isExclusive) ?? 0,
+    return (sorted) => [
+      sorted.countBelow(low.score, low.isExclusive),
+      sorted.countBelow(high.score, !high.isExclusive),
     ];
   }
   const min = request.clamped(minAt);
@@ -59,7 +59,7 @@ function scoreBound(request: Request, i: number): { readonly score: number; read
 }
 
 /** The ranks between two names. As in Redis, the result is meaningful only if all members have the same score. */
-function ranksByName(sorted: Elements, min: Buffer, max: Buffer): Ranks {
+function ranksByName(sorted: ElementReader, min: Buffer, max: Buffer): Ranks {
   const { size } = sorted;
   return [rankOfBound(sorted, size, min, 'min'), rankOfBound(sorted, size, max, 'max')];
 }
@@ -68,7 +68,7 @@ function ranksByName(sorted: Elements, min: Buffer, max: Buffer): Ranks {
  * The number of members before a bound, by binary search. The bound is `-` (before all), `+` (after all), `[name`
  * (including the name) or `(name` (excluding it).
  */
-function rankOfBound(sorted: Elements, size: number, bound: Buffer, side: 'min' | 'max'): number {
+function rankOfBound(sorted: ElementReader, size: number, bound: Buffer, side: 'min' | 'max'): number {
   const [kind, name] = [String.fromCharCode(bound[0] ?? 0), bound.subarray(1)];
   if (bound.length === 1 && kind === '-') return 0;
   if (bound.length === 1 && kind === '+') return size;
@@ -88,7 +88,7 @@ function rankOfBound(sorted: Elements, size: number, bound: Buffer, side: 'min' 
 
 /** Selects these ranks, and returns their number. If reversed, the order and the offset begin with the highest. */
 export function selectRanks(
-  sorted: Elements,
+  sorted: ElementReader,
   [from, to]: Ranks,
   isReversed = false,
   [offset, count]: Limit = NO_LIMIT,

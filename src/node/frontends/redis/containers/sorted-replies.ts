@@ -1,9 +1,9 @@
 /**
  * Writes the members and scores of a sorted set into replies.
  */
-import type { Scored } from '../../../../store/data-types/handles/sorted.js';
+import type { ElementReader } from '../../../../store/api/element-cursor.js';
+import type { Scored } from '../../../../store/api/handles.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
-import type { Elements } from '../../../../store/writes/elements/elements.js';
 import { replyName } from './elements.js';
 import { type Span, spanOf } from '../../../../base/span.js';
 
@@ -28,7 +28,7 @@ export function replyMembers(reply: ReplyWriter, members: readonly Scored[], has
 }
 
 /** Writes the next `count` selected members, without a header. */
-export function replySelected(reply: ReplyWriter, sorted: Elements, count: number, layout: Layout): void {
+export function replySelected(reply: ReplyWriter, sorted: ElementReader, count: number, layout: Layout): void {
   for (let i = 0; i < count; i++) replyMember(reply, sorted.next().name, sorted.score, layout);
 }
 

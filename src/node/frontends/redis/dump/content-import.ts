@@ -10,7 +10,8 @@ import { checkSize } from '../../../../base/value.js';
 import { FIRST_ID } from '../../../../crdt/containers/stream-id.js';
 import { encodeRegisters } from '../../../../crdt/sketches/unique.js';
 import { toJson } from '../../../../base/json/json-value.js';
-import type { PlainKey } from '../../../../store/data-types/formats/key-format.js';
+import { exportedScore } from '../../../../store/api/export/plain-key.js';
+import type { PlainKey } from '../../../../store/api/requests.js';
 import { nameOf } from '../keys/names.js';
 import { storedValueOf } from '../strings/stored-text.js';
 import { valueOfFields } from '../streams/stream-entries.js';
@@ -18,7 +19,6 @@ import { registersIn } from './hyperloglog-string.js';
 import type { Content } from './payload.js';
 import type { CountMemory } from './payload-reader.js';
 import type { StreamContent } from './stream-payload.js';
-import { exportedScore } from '../../../../store/data-types/formats/formats.js';
 
 /** Type in Redis → type in the store. */
 const STORED_TYPES = { list: 'list', set: 'set', stream: 'stream', hash: 'map', zset: 'sorted' } as const;

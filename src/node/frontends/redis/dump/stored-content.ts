@@ -4,8 +4,7 @@
  *
  * Redis has bytes where the store has names and values: `redisName` and `redisValue` convert them.
  */
-import type { PendingEntry, StreamGroup } from '../../../../store/data-types/handles/stream-group.js';
-import type { Stream } from '../../../../store/data-types/handles/stream.js';
+import type { PendingEntry, Stream, StreamGroup } from '../../../../store/api/handles.js';
 import type { Context } from '../execution/command.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError } from '../resp/redis-error.js';

@@ -25,7 +25,7 @@
  *     (SETEX), or check it when it applies, with `strings.checkReplacement` and `permissions.check` (SET).
  */
 import type { Effect } from '../../../../protocol/methods.js';
-import type { Engine } from '../../../../store/engine.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
 import type { Client } from '../connections/client.js';
 import type { ClientRoute } from '../server/cluster-ports.js';
 import type { Keyspace } from '../keys/keyspace.js';
@@ -40,7 +40,7 @@ import type { Wait } from '../connections/waiting-clients.js';
 export interface Context {
   /** The keyspace of the running command. Only `route` changes it, together with `store` and `strings`. */
   keyspace: Keyspace;
-  store: Engine;
+  store: FrontendStore;
   /** Reads and writes the keys that Redis clients see as strings. */
   strings: Strings;
   /** Undefined without partitions. */

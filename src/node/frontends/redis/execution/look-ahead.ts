@@ -2,11 +2,10 @@
  * Prefetches the keys that the next requests of a pipeline name (store/replica/cells/prefetcher.ts). The requests are
  * not validated yet, and a wrong guess only costs time.
  */
-import { PREFETCH_BATCH } from '../../../../store/replica/cells/prefetcher.js';
+import { type CommandApi, PREFETCH_BATCH } from '../../../../store/api/command-api.js';
 import { Request } from '../resp/request.js';
 import { NOT_SHORT, readShortRequest } from '../resp/short-request.js';
 import { findCommand } from './command-table.js';
-import type { CommandApi } from '../../../../store/api/command-api.js';
 
 /** Fewer keys mostly stay in the CPU cache, and do not repay parsing each request twice. */
 const MIN_KEYS = 32_768;

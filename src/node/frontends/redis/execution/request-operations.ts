@@ -1,7 +1,7 @@
 /** The operations of a Redis command in the terms of the SDK, so that both know the ids of each other (once.ts). */
 import { hash } from 'node:crypto';
 import { Op } from '../../../../protocol/methods.js';
-import type { WriteOperation } from '../../../../store/writes/write-operations.js';
+import type { WriteOperation } from '../../../../store/api/requests.js';
 import type { Request } from '../resp/request.js';
 
 type Operation = Omit<WriteOperation, 'key'>;

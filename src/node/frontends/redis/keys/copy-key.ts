@@ -4,9 +4,9 @@
  */
 import { describeValue } from '../../../../base/argument.js';
 import { MerganserError } from '../../../../base/error.js';
-import type { Engine } from '../../../../store/engine.js';
-import type { PlainKey } from '../../../../store/data-types/formats/key-format.js';
 import { isImportable } from '../../../../store/api/export/plain-key.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
+import type { PlainKey } from '../../../../store/api/requests.js';
 import type { Context } from '../execution/command.js';
 import { RedisError } from '../resp/redis-error.js';
 
@@ -24,13 +24,13 @@ export function moveKey(context: Context, from: string, to: string): void {
 }
 
 /** The content of a key. Errors: as `checkSource`. */
-export function sourceOf(store: Engine, key: string): PlainKey[] {
+export function sourceOf(store: FrontendStore, key: string): PlainKey[] {
   checkSource(store, key);
   return store.readWholeKey(key);
 }
 
 /** Errors: KEY_IN_IMPORT; ERR for a type such as a gauge or a bounded counter. */
-function checkSource(store: Engine, key: string): void {
+function checkSource(store: FrontendStore, key: string): void {
   refuseKeyInImport(store, key);
   const type = store.type(key);
   if (type !== undefined && !isImportable(type))
@@ -38,7 +38,7 @@ function checkSource(store: Engine, key: string): void {
 }
 
 /** A command fails rather than waits for an import, because the upload can be arbitrarily slow. */
-export function refuseKeyInImport(store: Engine, key: string): void {
+export function refuseKeyInImport(store: FrontendStore, key: string): void {
   if (store.commands.isInImport(key))
     throw new MerganserError('KEY_IN_IMPORT', `${describeValue(key)} is being imported; try again`);
 }

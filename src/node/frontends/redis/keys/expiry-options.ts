@@ -1,6 +1,6 @@
 /** Reads the expiry in the arguments of a command: in seconds or milliseconds, as a duration or a Unix time. */
 import type { ExpiryOptions } from '../../../../base/expiry-time.js';
-import type { Engine } from '../../../../store/engine.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
 import { NOT_INTEGER, RedisError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 
@@ -34,14 +34,14 @@ export const PAST = 'past';
 export type Expiry = ExpiryOptions | typeof PAST;
 
 /** Like `expiryIn`, for SET and its variants, which refuse zero and negative numbers. Errors: ERR. */
-export function positiveExpiryIn(request: Request, i: number, unit: TimeUnit, store: Engine): Expiry {
+export function positiveExpiryIn(request: Request, i: number, unit: TimeUnit, store: FrontendStore): Expiry {
   const time = millisecondsIn(request, i, unit);
   if (time <= 0) throw invalidTime(request);
   return expiryOf(time, unit, store);
 }
 
 /** When a key expires according to argument `i`. Errors: ERR. */
-export function expiryIn(request: Request, i: number, unit: TimeUnit, store: Engine): Expiry {
+export function expiryIn(request: Request, i: number, unit: TimeUnit, store: FrontendStore): Expiry {
   return expiryOf(millisecondsIn(request, i, unit), unit, store);
 }
 
@@ -61,7 +61,7 @@ function invalidTime(request: Request): RedisError {
   return new RedisError(`ERR invalid expire time in '${request.word(0)}' command`);
 }
 
-function expiryOf(time: number, unit: TimeUnit, store: Engine): Expiry {
+function expiryOf(time: number, unit: TimeUnit, store: FrontendStore): Expiry {
   if (!unit.isAbsolute) return time <= 0 ? PAST : { ttl: time };
   // `nowForWrite` is the current Unix time in milliseconds, as the store uses it for new expiries.
   return time <= store.commands.nowForWrite() ? PAST : { expireAt: time };

@@ -1,5 +1,5 @@
 /** One store, with the state that Redis commands keep about its keys. A node with partitions has one for each copy. */
-import type { Engine } from '../../../../store/engine.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
 import type { KeyEvents } from '../pubsub/key-events.js';
 import { Strings } from '../strings/strings.js';
 import { WaitingClients } from '../connections/waiting-clients.js';
@@ -7,7 +7,7 @@ import type { Service } from '../../../service/service.js';
 
 export class Keyspace {
   readonly service: Service;
-  readonly store: Engine;
+  readonly store: FrontendStore;
   /** Maps Redis strings to the registers and counters of the store. */
   readonly strings: Strings;
   /** The clients that are blocked in commands such as BLPOP. */

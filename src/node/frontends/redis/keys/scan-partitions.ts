@@ -5,12 +5,12 @@
  */
 import { createHash } from 'node:crypto';
 import { MAX_PARTITIONS } from '../../../../base/limits.js';
-import { HASHES } from '../../../../store/replica/indexes/key-index.js';
+import { KEY_POSITIONS } from '../../../../store/api/key-scan.js';
 import type { Keyspace } from './keyspace.js';
 import { RedisError } from '../resp/redis-error.js';
 import { NO_CURSOR, type Page } from './scan.js';
 
-const CHECKSUMS = Math.floor(Number.MAX_SAFE_INTEGER / HASHES / MAX_PARTITIONS);
+const CHECKSUMS = Math.floor(Number.MAX_SAFE_INTEGER / KEY_POSITIONS / MAX_PARTITIONS);
 
 export function scanPartitions(
   mastered: ReadonlyMap<number, Keyspace>,
@@ -23,13 +23,13 @@ export function scanPartitions(
   const base = (digest.readUInt32BE() % CHECKSUMS) * MAX_PARTITIONS;
   const keyspaces = [...mastered.values()];
   const nextWithKeys = (from: number): number => keyspaces.findIndex(({ store }, i) => i >= from && store.size > 0);
-  const index = cursor === NO_CURSOR ? nextWithKeys(0) : Math.floor(cursor / HASHES) - base;
+  const index = cursor === NO_CURSOR ? nextWithKeys(0) : Math.floor(cursor / KEY_POSITIONS) - base;
   const keyspace = keyspaces[index];
   if (keyspace === undefined) {
     if (cursor === NO_CURSOR) return { next: NO_CURSOR, names: [] };
     throw new RedisError('ERR invalid cursor: partitions have moved, or it is from another node; scan all nodes again');
   }
-  const { next, names } = scanOne(keyspace, cursor % HASHES);
+  const { next, names } = scanOne(keyspace, cursor % KEY_POSITIONS);
   const nextIndex = next === NO_CURSOR ? nextWithKeys(index + 1) : index;
-  return { next: nextIndex < 0 ? NO_CURSOR : (base + nextIndex) * HASHES + next, names };
+  return { next: nextIndex < 0 ? NO_CURSOR : (base + nextIndex) * KEY_POSITIONS + next, names };
 }

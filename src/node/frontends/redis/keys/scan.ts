@@ -12,8 +12,8 @@
  *
  * Cost: a page visits a limited number of cells, so it can be empty although more pages follow.
  */
-import type { Engine } from '../../../../store/engine.js';
-import { HASHES } from '../../../../store/replica/indexes/key-index.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
+import { keysFrom } from '../../../../store/api/key-scan.js';
 import { Glob } from './glob.js';
 import { bytesOfName } from './names.js';
 import { NOT_INTEGER, RedisError, syntaxError } from '../resp/redis-error.js';
@@ -23,11 +23,6 @@ import { textOf } from '../strings/stored-text.js';
 
 const DEFAULT_COUNT = 10;
 const MAX_VISITED_ELEMENTS = 10_000;
-/** A page visits fewer keys than elements, because each key costs a CPU cache miss. */
-const MAX_VISITED_KEYS = 4000;
-/** `scanKeys` reads the hash index in ranges. Their size doubles from `FIRST_RANGE` up to `LARGEST_RANGE` cells. */
-const FIRST_RANGE = 16;
-const LARGEST_RANGE = 512;
 /** With a pattern, a page visits this many elements for each one that it may list. */
 const VISITED_PER_MATCH = 8;
 /**
@@ -102,7 +97,7 @@ export function scanOptions(request: Request, from: number, noValuesOption?: str
  * A page of the elements of a key. A small key returns all its elements at once, in the order of their creation.
  * @param tag type of the key
  */
-export function scanElements({ commands }: Engine, tag: number, key: string, options: ScanOptions): Page {
+export function scanElements({ commands }: FrontendStore, tag: number, key: string, options: ScanOptions): Page {
   const folded = commands.foldedNames(tag, key);
   if (folded !== undefined)
     return { next: NO_CURSOR, names: folded.filter((name) => options.pattern?.matches(name) ?? true) };
@@ -121,22 +116,11 @@ export function scanElements({ commands }: Engine, tag: number, key: string, opt
  * A page of the keys of all databases.
  * @param accepts whether to list the key with this cell
  */
-export function scanKeys({ commands }: Engine, options: ScanOptions, accepts: (cell: number) => boolean): Page {
-  const candidates: Candidate[] = [];
+export function scanKeys({ commands }: FrontendStore, options: ScanOptions, accepts: (cell: number) => boolean): Page {
   // With a pattern, it is unknown how many keys `pageOf` needs for `count` matches.
   const wanted = options.pattern === undefined ? options.count : Number.POSITIVE_INFINITY;
-  let next = options.cursor;
-  let rangeSize = FIRST_RANGE;
-  // Hashes run from 0 to HASHES − 1, so the scan is complete when `next` reaches HASHES.
-  for (let visited = 0; next < HASHES && visited < MAX_VISITED_KEYS && candidates.length <= wanted;) {
-    const range = commands.keysByHash(next, rangeSize);
-    for (const { cell, hash } of range.cells)
-      if (accepts(cell)) candidates.push({ position: hash, name: commands.nameOf(cell) });
-    next = range.end;
-    visited += range.visited;
-    rangeSize = Math.min(2 * rangeSize, LARGEST_RANGE);
-  }
-  return pageOf(candidates, next < HASHES ? next : NO_CURSOR, options);
+  const { found, next = NO_CURSOR } = keysFrom(commands, options.cursor, wanted, accepts);
+  return pageOf(found, next, options);
 }
 
 /**

@@ -22,7 +22,7 @@
 import { queueMicrotask } from '../../../runtime/real-time.js';
 import { MerganserError } from '../../../../base/error.js';
 import { SMALL_KEY_BYTES } from '../../../../base/limits.js';
-import type { Engine } from '../../../../store/engine.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
 import { ITEMS_PER_STEP, type Steps } from '../../../../base/steps.js';
 import { type Cleanup, CleanupQueue } from '../../../runtime/cleanup-queue.js';
 import { TURN_MS, type TurnQueue } from '../../../runtime/turn-queue.js';
@@ -61,7 +61,7 @@ const MESSAGE_TYPES: Readonly<Record<SubscriptionKind, string>> = {
 export class Channels {
   readonly outbox: MessageOutbox;
   readonly #inbox: MessageInbox;
-  readonly #store: Engine;
+  readonly #store: FrontendStore;
   /** Runs callbacks in later turns of the event loop, fairly with the work of busy clients. */
   readonly #turns: TurnQueue;
   /** Removes the subscriptions that `remove` has ended from `#subscribers`, in the background. */
@@ -95,7 +95,13 @@ export class Channels {
    */
   #spentMs = 0;
 
-  constructor(store: Engine, timers: Timers, turns: TurnQueue, internalErrors: InternalErrors, maxQueuedBytes: number) {
+  constructor(
+    store: FrontendStore,
+    timers: Timers,
+    turns: TurnQueue,
+    internalErrors: InternalErrors,
+    maxQueuedBytes: number,
+  ) {
     this.#store = store;
     this.#turns = turns;
     this.#cleanups = new CleanupQueue(internalErrors);

@@ -7,7 +7,7 @@
  * without that prefix.
  */
 import { DATABASES, markOf } from '../../../../base/databases.js';
-import type { Engine } from '../../../../store/engine.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
 import { AT_MILLISECOND, AT_SECOND, MILLISECONDS, SECONDS, type TimeUnit, UNITS } from '../keys/expiry-options.js';
 import type { Request } from '../resp/request.js';
 
@@ -76,7 +76,7 @@ const POP_AT: ReadonlyMap<string, string> = new Map([
  * @param keyPositions the positions of the arguments that are keys
  */
 export function eventsOf(
-  store: Engine,
+  store: FrontendStore,
   command: string,
   request: Request,
   keyPositions: readonly number[],
@@ -100,7 +100,7 @@ export function eventsOf(
 }
 
 /** The events of a command whose arguments select them; undefined for other commands. */
-function eventsByArguments(store: Engine, command: string, request: Request): readonly KeyEvent[] | undefined {
+function eventsByArguments(store: FrontendStore, command: string, request: Request): readonly KeyEvent[] | undefined {
   const onFirstKey = (...events: string[]): KeyEvent[] => events.map((event) => [request.key(1), event]);
   const listMoveEvents = (from: string, to: string): KeyEvent[] => [
     [request.key(2), to === 'left' ? 'lpush' : 'rpush'],
@@ -163,13 +163,13 @@ const UNITS_OF_COMMANDS = {
 };
 
 /** The event for the time in argument `i`. A time in the past deletes the fields. */
-function fieldTimeEvent(store: Engine, request: Request, i: number, { ms, isAbsolute }: TimeUnit): string {
+function fieldTimeEvent(store: FrontendStore, request: Request, i: number, { ms, isAbsolute }: TimeUnit): string {
   const now = isAbsolute ? Math.ceil(store.commands.nowForWrite()) : 0;
   return Number(request.word(i)) * ms <= now ? 'hdel' : 'hexpire';
 }
 
 /** The event for the expiry option, which may also follow the fields. @param step arguments per field */
-function fieldOptionEvent(store: Engine, request: Request, step: number): string {
+function fieldOptionEvent(store: FrontendStore, request: Request, step: number): string {
   for (let i = 2; i < request.count; i++) {
     const word = request.word(i);
     const unit = UNITS.get(word);

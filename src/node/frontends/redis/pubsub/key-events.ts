@@ -12,10 +12,10 @@
  *
  * Cost: nothing while the setting is empty; otherwise two lookups per key of a command that writes.
  */
-import { RESERVED } from '../../../../store/replica/reserved-names.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
+import { reservedPrefix } from '../../../../store/api/reserved-data.js';
 import { queueMicrotask } from '../../../runtime/real-time.js';
 import { databaseOf, withoutMark } from '../../../../base/databases.js';
-import type { Engine } from '../../../../store/engine.js';
 import type { Channels } from './channels.js';
 import { DEL, eventsOf, NEW_CONSUMER } from './command-events.js';
 import { bytesOfName } from '../keys/names.js';
@@ -25,7 +25,7 @@ import { bytesOf } from '../strings/stored-text.js';
 import { redisTypeOf } from '../keys/types.js';
 
 /** The reserved (hidden) key that stores the setting. It replicates to all nodes like other data. */
-const SETTING = RESERVED.redisEvents.prefix;
+const SETTING = reservedPrefix('redisEvents');
 const VALID_SETTING = /^[KEg$lshzxetdmnA]*$/;
 /** The letters in the order in which Redis shows them. */
 const LETTER_ORDER = 'Ag$lshzxetdKEmn';
@@ -64,7 +64,7 @@ interface CopyEvents {
 }
 
 export class KeyEvents {
-  readonly #store: Engine;
+  readonly #store: FrontendStore;
   readonly #channels: Channels;
   /** The letters of the setting, with `A` replaced by its classes. */
   #letters = '';
@@ -77,7 +77,7 @@ export class KeyEvents {
   /** The events of the node's copies, which follow its setting. */
   readonly #ofCopies = new Set<KeyEvents>();
 
-  constructor(store: Engine, channels: Channels, copy?: CopyEvents) {
+  constructor(store: FrontendStore, channels: Channels, copy?: CopyEvents) {
     this.#store = store;
     this.#channels = channels;
     this.#copy = copy;
@@ -86,7 +86,7 @@ export class KeyEvents {
   }
 
   /** The events of the copy of a partition. The caller must `close` them. */
-  forCopy(store: Engine, reportsExpiry: () => boolean): KeyEvents {
+  forCopy(store: FrontendStore, reportsExpiry: () => boolean): KeyEvents {
     const events = new KeyEvents(store, this.#channels, { ofNode: this, reportsExpiry });
     this.#ofCopies.add(events);
     return events;

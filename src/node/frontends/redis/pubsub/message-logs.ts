@@ -16,18 +16,17 @@
  * after a minute without a new entry or a cut. The reading nodes clear it too, because the publishing node may have ended.
  */
 import type { Actor } from '../../../../base/actor.js';
-import type { Engine } from '../../../../store/engine.js';
-import type { ReservedLog } from '../../../../store/data-types/handles/log.js';
-import type { Presence } from '../../../../store/data-types/handles/presence.js';
-import { RESERVED } from '../../../../store/replica/reserved-names.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
+import type { Presence, ReservedLog } from '../../../../store/api/handles.js';
+import { reservedPrefix } from '../../../../store/api/reserved-data.js';
 import type { Timers } from '../../../runtime/timers.js';
 import type { Text } from '../strings/stored-text.js';
 
-const SUBSCRIBERS = RESERVED.redisSubscribers.prefix;
-const LOGS = RESERVED.redisMessages.prefix;
-const REMOVALS = RESERVED.redisRemovals.prefix;
-const GAPS = RESERVED.redisGaps.prefix;
-const RECEIPTS = RESERVED.redisReceipts.prefix;
+const SUBSCRIBERS = reservedPrefix('redisSubscribers');
+const LOGS = reservedPrefix('redisMessages');
+const REMOVALS = reservedPrefix('redisRemovals');
+const GAPS = reservedPrefix('redisGaps');
+const RECEIPTS = reservedPrefix('redisReceipts');
 /** The largest capacity that a log can have. It is not meant to be reached: the outbox trims its log by bytes. */
 const MAX_MESSAGES = 1_000_000;
 const IDLE_MS = 60_000;
@@ -40,7 +39,7 @@ export const RECEIPT_BYTES: number = 256 << 10;
 export type Message = readonly [kind: 'channel' | 'shard', channel: string, content: Text];
 
 export class MessageLogs {
-  readonly store: Engine;
+  readonly store: FrontendStore;
   readonly subscribers: Presence;
   /** Called at each check that finds this node's own log in use, with whether a node is cut off. */
   onOwnCheck: (isAwaited: boolean) => void = () => undefined;
@@ -48,7 +47,7 @@ export class MessageLogs {
   /** The nodes for whose logs `clearWhenIdle` has started a timer. */
   readonly #scheduled = new Set<string>();
 
-  constructor(store: Engine, timers: Timers) {
+  constructor(store: FrontendStore, timers: Timers) {
     this.store = store;
     this.subscribers = store.reservedPresence(SUBSCRIBERS);
     this.#timers = timers;
@@ -105,7 +104,7 @@ export class MessageLogs {
 
   /** The nodes whose logs have or had entries. */
   publishers(): string[] {
-    const names = this.store.reservedNames(RESERVED.redis.prefix);
+    const names = this.store.reservedNames(reservedPrefix('redis'));
     const nodesOf = (prefix: string): string[] =>
       names.filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length));
     return [...new Set([LOGS, REMOVALS].flatMap(nodesOf))];

@@ -18,7 +18,7 @@
  * Cost: an append to a log.
  */
 import { MerganserError } from '../../../../base/error.js';
-import type { ReservedLog } from '../../../../store/data-types/handles/log.js';
+import type { ReservedLog } from '../../../../store/api/handles.js';
 import { bytesOfMessage, type Message, type MessageLogs, RECEIPT_BYTES } from './message-logs.js';
 
 /** With round trips of 100 ms, this allows about 150,000 short messages per second. */

@@ -1,6 +1,6 @@
 /** What a client has set on its connection. It moves with the connection from node to node, as JSON. */
-import type { KeyWatch } from '../../../../store/features/key-watches.js';
-import { RESERVED } from '../../../../store/replica/reserved-names.js';
+import type { KeyWatch } from '../../../../store/api/handles.js';
+import { reservedPrefix } from '../../../../store/api/reserved-data.js';
 import type { Client, SubscriptionKind } from '../connections/client.js';
 import type { Context } from '../execution/command.js';
 import { encodeRequest, RequestReader } from '../resp/request-reader.js';
@@ -77,7 +77,7 @@ export function restoreSession({ client, server }: Context, session: Session): v
 /** Waits follow this node's last write. By causal order, a new one also covers the client's at previous primaries. */
 export function coverMovedWrites(client: Client, { keyspace: { store } }: Context['server']): void {
   if (client.hasWritesElsewhere)
-    store.withoutMemoryCheck(() => store.reservedRegister(RESERVED.redisWait.prefix).set(store.dot));
+    store.withoutMemoryCheck(() => store.reservedRegister(reservedPrefix('redisWait')).set(store.dot));
   client.hasWritesElsewhere = false;
 }
 

@@ -8,8 +8,8 @@
  * The variables of a library keep their values from one call to the next, in each interpreter that has used it.
  */
 import { SMALL_VALUE_BYTES } from '../../../../base/limits.js';
-import type { Engine } from '../../../../store/engine.js';
-import { RESERVED } from '../../../../store/replica/reserved-names.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
+import { reservedPrefix } from '../../../../store/api/reserved-data.js';
 import { unpooled } from '../../../runtime/unpooled.js';
 import { RedisError } from '../resp/redis-error.js';
 import { bytesOf, storedValueOf, type Text } from '../strings/stored-text.js';
@@ -17,7 +17,7 @@ import { sha1 } from './interpreter.js';
 import type { Scripts } from './scripts.js';
 
 /** The reserved name of the map. */
-const LIBRARIES = RESERVED.redisLibraries.prefix;
+const LIBRARIES = reservedPrefix('redisLibraries');
 /** Precedes the name of a library in its field, because a map refuses the field `__proto__`. */
 const FIELD_PREFIX = 'name=';
 /** The pseudo credential under which `#load` runs libraries, so that they run in an interpreter that no client uses. */
@@ -41,7 +41,7 @@ export interface Library {
 }
 
 export class Functions {
-  readonly #store: Engine;
+  readonly #store: FrontendStore;
   /** The script cache, which compiles Lua and runs it in a separate interpreter for each client credential. */
   readonly #scripts: Scripts;
   /** A cache of the parsed libraries, by name. */
@@ -49,7 +49,7 @@ export class Functions {
   /** Whether the map has changed since. */
   #isStale = true;
 
-  constructor(store: Engine, scripts: Scripts) {
+  constructor(store: FrontendStore, scripts: Scripts) {
     this.#store = store;
     this.#scripts = scripts;
     store.watchReserved('map', LIBRARIES, () => (this.#isStale = true));

@@ -3,7 +3,7 @@
  * evicts, and the other nodes receive the deletions. If there are other regions,
  * each node evicts cached strings by itself instead, so that a small region does not empty the cache of a large one.
  */
-import type { EvictionRules } from '../../../../store/features/key-eviction/key-eviction.js';
+import type { EvictionRules } from '../../../../store/api/requests.js';
 import { type Keyspace, sumOver } from '../keys/keyspace.js';
 import type { Primaries } from '../../../primary/primaries.js';
 import type { Service } from '../../../service/service.js';

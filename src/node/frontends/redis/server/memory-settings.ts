@@ -2,9 +2,9 @@
  * `maxmemory` and `maxmemory-policy`. CONFIG SET stores them under a reserved key of the region, so they reach its other
  * nodes and survive a restart. They override the node's options, until it is started with other ones.
  */
-import type { EvictionScope } from '../../../../store/replica/caches/caches.js';
-import type { Engine } from '../../../../store/engine.js';
-import { RESERVED } from '../../../../store/replica/reserved-names.js';
+import type { FrontendStore } from '../../../../store/api/frontend-store.js';
+import type { EvictionScope } from '../../../../store/api/requests.js';
+import { reservedPrefix } from '../../../../store/api/reserved-data.js';
 import type { EvictionPolicy } from '../../../memory/eviction-policy.js';
 
 export interface MemoryOptions {
@@ -28,11 +28,11 @@ export class MemorySettings {
   policy: EvictionPolicy = 'noeviction';
   scope: EvictionScope = 'none';
   onChange: (() => void) | undefined;
-  readonly #store: Engine;
+  readonly #store: FrontendStore;
   readonly #options: MemoryOptions;
   readonly #startedAt = Date.now();
 
-  constructor(store: Engine, options: MemoryOptions) {
+  constructor(store: FrontendStore, options: MemoryOptions) {
     this.#store = store;
     this.#options = options;
     for (const name of ['redisMaxmemory', 'maxmemoryPolicy'] as const)
@@ -63,6 +63,6 @@ export class MemorySettings {
   }
 
   #keyOf(name: Name): string {
-    return `${RESERVED.redisSettings.prefix}${this.#options.region}/${name}`;
+    return `${reservedPrefix('redisSettings')}${this.#options.region}/${name}`;
   }
 }

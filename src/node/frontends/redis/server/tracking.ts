@@ -3,7 +3,7 @@
  * the writes of other protocols and regions. Cost: nothing while no client tracks.
  */
 import { withoutMark } from '../../../../base/databases.js';
-import { isReservedName } from '../../../../store/replica/cells/cells.js';
+import { isReservedName } from '../../../../store/api/reserved-data.js';
 import type { Frontend } from '../../../service/frontend.js';
 import type { Client } from '../connections/client.js';
 import type { Keyspace } from '../keys/keyspace.js';

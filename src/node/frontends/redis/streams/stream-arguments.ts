@@ -3,7 +3,7 @@
  * number, such as `1700000000000-3`.
  */
 import { FIRST_ID, isId, LAST_ID } from '../../../../crdt/containers/stream-id.js';
-import type { Stream } from '../../../../store/data-types/handles/stream.js';
+import type { Stream } from '../../../../store/api/handles.js';
 import { RedisError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 

@@ -4,28 +4,25 @@
  */
 import { isPlainObject } from '../../../../base/argument.js';
 import { fieldsOf } from '../../../../base/encoded-items.js';
+import { ANY_BYTES, ANY_OBJECT, ANY_STRING, Writer } from '../../../../base/bytes.js';
 import { EncodedValue } from '../../../../base/encoded-value.js';
-import type { StreamEntry } from '../../../../store/data-types/handles/stream-cells.js';
+import { compareSpans, prefixedSpan, type Span, spanOf } from '../../../../base/span.js';
+import type { ElementReader } from '../../../../store/api/element-cursor.js';
+import { encodeFields } from '../../../../store/api/entry-fields.js';
+import type { StreamEntry } from '../../../../store/api/handles.js';
 import { bytesOfName } from '../keys/names.js';
 import type { ReplyWriter } from '../resp/reply-writer.js';
 import type { Request } from '../resp/request.js';
 import { storedValueOf, type Text, textOf } from '../strings/stored-text.js';
-import { ANY_OBJECT, Writer, ANY_BYTES, ANY_STRING } from '../../../../base/bytes.js';
 import { type Storable, toStorable } from '../../../../base/value.js';
 import { idBytesOf } from '../../../../crdt/containers/stream-id.js';
-import type { Elements } from '../../../../store/writes/elements/elements.js';
 import { replyName } from '../containers/elements.js';
-import { writeText } from '../../../../store/writes/elements/staged-writes.js';
-import { compareSpans, type Span, spanOf, prefixedSpan, writeSpan } from '../../../../base/span.js';
 
 /** An SDK client can add any value to a stream. A value without fields is shown as one field with this name. */
 const VALUE_FIELD = 'value';
 /** Up to this many fields, names are compared in pairs, and their count is encoded in one byte. */
 const FEW_FIELDS = 64;
 const [FIRST_DIGIT, LAST_DIGIT] = [0x30, 0x39];
-/** The size of such an entry needs no check. */
-const SHORT_BYTES = 4096;
-const draft = new Writer();
 
 type Field = readonly [name: string, value: unknown];
 
@@ -36,17 +33,7 @@ export function fieldsIn(request: Request, from: number): Storable | Writer {
     for (let i = from; i < request.count; i += 2) fields.push(fieldIn(request, i));
     return toStorable(valueOfFields(fields));
   }
-  draft.restart();
-  draft.object((request.count - from) / 2);
-  for (let i = from; i < request.count; i += 2) {
-    writeSpan(draft, request.nameSpan(i));
-    writeText(draft, request.span(i + 1));
-  }
-  if (draft.length <= SHORT_BYTES) return draft;
-  const encoded = draft.buffer.subarray(0, draft.length);
-  // Releases the buffer of a large entry.
-  draft.restart();
-  return toStorable(new EncodedValue(encoded));
+  return encodeFields(request, from);
 }
 
 /** A quick, conservative test that an object keeps all these fields in their order. */
@@ -109,14 +96,14 @@ export function replyEntry(reply: ReplyWriter, id: string, value: unknown): void
 }
 
 /** Writes the entry at the cursor. */
-export function replyCurrentEntry(reply: ReplyWriter, stream: Elements): void {
+export function replyCurrentEntry(reply: ReplyWriter, stream: ElementReader): void {
   reply.array(2);
   replyCurrentId(reply, stream);
   const { encoded } = stream;
   if (encoded === undefined || !copyFields(reply, encoded)) reply.bulks(textsOf(stream.value));
 }
 
-export function replyCurrentId(reply: ReplyWriter, stream: Elements): void {
+export function replyCurrentId(reply: ReplyWriter, stream: ElementReader): void {
   reply.shortBulkSpan(idBytesOf(stream.name));
 }
 

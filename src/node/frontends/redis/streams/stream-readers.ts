@@ -12,8 +12,7 @@
  * For each stream, XREAD calls `open`, reads entries from the reader, and calls `noteSent` once its reply is complete.
  */
 import { MAX_OPENED_KEYS } from '../../../../base/limits.js';
-import type { Stream } from '../../../../store/data-types/handles/stream.js';
-import type { StreamReader } from '../../../../store/data-types/handles/stream-reader.js';
+import type { Stream, StreamReader } from '../../../../store/api/handles.js';
 
 interface Position {
   readonly reader: StreamReader;

@@ -2,8 +2,7 @@
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { parseId } from './stream-arguments.js';
-import { entryCountOf, rankOfId, traceOf } from '../../../../store/writes/elements/stream-entries.js';
-import type { Elements } from '../../../../store/writes/elements/elements.js';
+import type { ElementCursor } from '../../../../store/api/element-cursor.js';
 
 /**
  * Inexact trimming (`MAXLEN ~`) removes entries in blocks of this size, as Redis does. A stream that is trimmed with
@@ -42,14 +41,14 @@ export function parseTrimming(request: Request, from: number): { readonly trimmi
 }
 
 /** Number of the oldest entries that must be removed. */
-export function excessOf(stream: Elements, { maxLength, minId, isInexact, limit }: Trimming): number {
-  const size = entryCountOf(stream);
-  const excess = minId === undefined ? size - maxLength : rankOfId(stream, minId, /* orEqual */ false);
+export function excessOf(stream: ElementCursor, { maxLength, minId, isInexact, limit }: Trimming): number {
+  const size = stream.entryCount;
+  const excess = minId === undefined ? size - maxLength : stream.rankOfId(minId, /* orEqual */ false);
   const count = Math.min(excess, limit);
   if (count <= 0) return 0;
   if (!isInexact || count >= size) return count;
   // Round down, so that the total of removed entries is a whole number of blocks. Example: with 200 removed earlier
   // and an excess of 130, this removes 100.
-  const beyondLastBlock = (traceOf(stream).removed + count) % TRIM_BLOCK_SIZE;
+  const beyondLastBlock = (stream.trimmedCount + count) % TRIM_BLOCK_SIZE;
   return Math.max(0, count - beyondLastBlock);
 }

@@ -1,5 +1,5 @@
 /** What XREAD and XREADGROUP share: their arguments and their replies. */
-import type { StreamEntry } from '../../../../store/data-types/handles/stream-cells.js';
+import type { StreamEntry } from '../../../../store/api/handles.js';
 import type { Context } from '../execution/command.js';
 import { bytesOfName } from '../keys/names.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';

@@ -4,9 +4,7 @@
  */
 import { type LazyValue, toStorable } from '../../../../base/value.js';
 import { entryBytes } from '../../../../crdt/log/log-entry.js';
-import type { StreamEntry } from '../../../../store/data-types/handles/stream-cells.js';
-import type { PendingEntry, StreamGroup } from '../../../../store/data-types/handles/stream-group.js';
-import type { Stream } from '../../../../store/data-types/handles/stream.js';
+import type { PendingEntry, Stream, StreamEntry, StreamGroup } from '../../../../store/api/handles.js';
 import type { Blocked, Context } from '../execution/command.js';
 import { bytesOfName } from '../keys/names.js';
 import { blockOnKeys } from '../containers/pops.js';
