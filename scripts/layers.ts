@@ -63,6 +63,13 @@ const NODE_FOLDERS: readonly string[] = [
 ];
 const NODE_ENTRY_POINTS: readonly string[] = ['index.ts', 'create-node.ts'];
 const FRONTENDS = 'src/node/frontends/';
+/** Each folder is used only through its entry, except by the other folders of the same addition (`own`). */
+const ENTRIES: readonly { readonly folder: string; readonly entry: string; readonly own: readonly string[] }[] = [
+  { folder: 'node/frontends/redis', entry: 'redis-clients', own: ['node/partitions/redis', 'cli/redis'] },
+  { folder: 'node/partitions/redis', entry: 'redis-cluster', own: [] },
+  { folder: 'objects', entry: 'index', own: ['node/frontends/s3'] },
+  { folder: 'node/frontends/yjs', entry: 'rooms', own: [] },
+];
 const PURE = '^src/(base|crdt|store|protocol|sync)/';
 const BROWSER = '^src/(client|react|console)/';
 
@@ -83,8 +90,24 @@ function onlyDownwards(layer: string, folders: readonly string[]): IForbiddenRul
   }));
 }
 
+const entries = ENTRIES.map(({ folder, entry, own }): IForbiddenRuleType => ({
+  name: `entry-of-${folder}`,
+  comment: `${folder} is used through ${entry}.ts`,
+  severity: 'error',
+  from: { path: '^src/', pathNot: `^src/(${[folder, ...own].join('|')})/` },
+  to: { path: `^src/${folder}/`, pathNot: `^src/${folder}/${entry}\\.ts$` },
+}));
+
 const forbidden: IForbiddenRuleType[] = [
   ...layers,
+  ...entries,
+  {
+    name: 'redis-formats-only',
+    comment: 'the commands that copy from and to Redis share only its formats and errors with the server',
+    severity: 'error',
+    from: { path: '^src/cli/redis/' },
+    to: { path: `^${FRONTENDS}redis/`, pathNot: `^${FRONTENDS}redis/(dump/|resp/redis-error\\.ts$)` },
+  },
   ...onlyDownwards('store', STORE_FLOORS),
   ...onlyDownwards('node', NODE_FOLDERS),
   {

@@ -323,3 +323,6 @@ export const MAX_TOTAL_STEPS: number = 2016;
 
 /** After a failover, a client names up to this many keys that its node lacks. Beyond that, all keys count as such. */
 export const MAX_UNRECEIVED_KEYS = 8192;
+
+/** The CPU time that one Redis command may spend in Lua. */
+export const MAX_SCRIPT_MS: number = 20_000;

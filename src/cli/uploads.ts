@@ -1,6 +1,6 @@
 /** `merganser failed-uploads` and `discard-upload`: list and discard changes that a backing store does not accept. */
 import { printable, quoted } from '../base/printable.js';
-import type { FailedUpload } from '../objects/status.js';
+import type { FailedUpload } from '../objects/index.js';
 import { confirm } from './confirm.js';
 import { DEFAULT_ADDRESS, get, post } from './request.js';
 import { table } from './table.js';

@@ -34,22 +34,35 @@ export type {
   KeyedWaitOptions,
   WaitOptions,
 } from './cluster/waits.js';
-export type * from '../objects/backing/backing-store.js';
-export { describeParts, joinParts, listKeys } from '../objects/backing/kit.js';
-export { checkCondition } from '../objects/buckets/condition.js';
-export type {
-  Bucket,
-  Buckets,
-  JoinedPart,
-  ObjectInfo,
-  ObjectPage,
-  ObjectReader,
-  ObjectStore,
-  Part,
-  Upload,
-  Uploads,
-} from '../objects/object-store.js';
-export type { ObjectsStatus, QueueStatus } from '../objects/status.js';
+export {
+  type BackedContent,
+  type BackedInfo,
+  type BackedPart,
+  type BackedSource,
+  type BackedTags,
+  type BackedUpload,
+  type BackedUploads,
+  type BackedWrite,
+  type BackingStore,
+  type BackingStores,
+  type Bucket,
+  type Buckets,
+  checkCondition,
+  describeParts,
+  type JoinedPart,
+  joinParts,
+  listKeys,
+  type NumberedPart,
+  type ObjectInfo,
+  type ObjectPage,
+  type ObjectReader,
+  type ObjectsStatus,
+  type ObjectStore,
+  type Part,
+  type QueueStatus,
+  type Upload,
+  type Uploads,
+} from '../objects/index.js';
 export type { JwtIssuerOptions } from './access/jwt-options.js';
 export type { ReadableName } from '../store/replica/cells/cell-path.js';
 export type { ExactDigest } from '../store/replica/digests/exact-digest.js';

@@ -6,7 +6,7 @@
  * setting to its errors.
  */
 import { DEFAULT_PORT } from '../../base/address.js';
-import { MAX_NODE_MS } from '../../base/limits.js';
+import { MAX_NODE_MS, MAX_SCRIPT_MS } from '../../base/limits.js';
 import {
   checkAddresses,
   checkBandwidth,
@@ -48,7 +48,6 @@ import {
   prefixIn,
   rulesIn,
 } from './option-values.js';
-import { SCRIPT_TIME } from '../../node/frontends/redis/scripts/time-limit.js';
 import { DEFAULT_SPILL, SPILL_KINDS } from '../../node/memory/spill-store.js';
 import { EVICTION_POLICIES } from '../../node/memory/eviction-policy.js';
 import { ID_REUSES } from '../../base/write-id.js';
@@ -595,7 +594,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
     value: '<time>',
     help: 'how long a Redis script of a JWT, or of a token that may not write, can run',
     withoutValue: '1s',
-    read: ([text]) => ({ readScriptMs: millisecondsIn(text, SCRIPT_TIME.maxMs) }),
+    read: ([text]) => ({ readScriptMs: millisecondsIn(text, MAX_SCRIPT_MS) }),
   },
   {
     name: 'trust-proxy',

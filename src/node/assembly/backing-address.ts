@@ -23,9 +23,7 @@ import { checkBucket } from '../../base/bucket-name.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_BACKED_BUCKETS } from '../../base/limits.js';
 import { maskedAddress } from '../../base/masked-address.js';
-import type { BackedBucketOptions } from '../../objects/buckets/backed-bucket.js';
-import type { BackingStores } from '../../objects/backing/backing-store.js';
-import type { S3Options } from '../../objects/backing/s3.js';
+import type { BackedBucketOptions, BackingStores, S3Options } from '../../objects/index.js';
 import { within } from '../../system/within.js';
 import { parseBytes, parseDuration } from '../../base/units.js';
 import type { NodeOptions } from './node-options.js';
@@ -149,12 +147,15 @@ function openBuiltIn(address: string, url: URL, settings: Settings, credentials:
   return openFolder(address);
 }
 
+/** The command line reads addresses too, and must not load object storage for that. */
+const objects = () => import('../../objects/index.js');
+
 async function openS3(address: string, url: URL, options: Omit<S3Options, 'bucket'>): Promise<OpenedStore> {
   if (url.username !== '' || url.password !== '')
     throw addressError(`s3://${url.host}`, `credentials belong in ${PLACES_OF_CREDENTIALS}`);
   if (url.pathname.length > 1) throw addressError(address, 'it names a whole bucket, without a path');
   const bucket = parseOrBadConfig(address, () => checkBucket(url.host));
-  const { S3Backing } = await import('../../objects/backing/s3.js');
+  const S3Backing = await (await objects()).loadS3Backing();
   const variable = ['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'].find((name) => process.env[name] !== undefined);
   const server = options.endpoint ?? process.env[variable ?? ''] ?? 'AWS';
   const source = options.endpoint === undefined && variable !== undefined ? ` (from ${variable})` : '';
@@ -170,7 +171,7 @@ async function openS3(address: string, url: URL, options: Omit<S3Options, 'bucke
 
 async function openFolder(address: string): Promise<OpenedStore> {
   const folder = folderAt(address);
-  const { FolderBacking } = await import('../../objects/backing/folder.js');
+  const FolderBacking = await (await objects()).loadFolderBacking();
   const backing = new FolderBacking(folder);
   const prepare = async (): Promise<void> => {
     // `findFolder` creates the folder, but not its parent. Only a missing parent prevents the start. Other errors may

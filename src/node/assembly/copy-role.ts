@@ -1,5 +1,5 @@
 /** The role (node/assembly/role.ts) of a partition's copy. It uses the shared parts and the links of its node. */
-import type { Objects } from '../../objects/objects.js';
+import type { Objects } from '../../objects/index.js';
 import type { ReplicatorOptions } from '../../sync/options.js';
 import { hashOfBucket } from './create-objects.js';
 import type { Role, RoleDriverOptions, RoleParts, RoleReadinessOptions, RoleStorageOptions } from './role.js';

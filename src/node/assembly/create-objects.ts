@@ -4,7 +4,7 @@
  * uploaded. A member `hasServed` once it has finished joining, and so has the data of the cluster.
  */
 import { MerganserError } from '../../base/error.js';
-import { Objects } from '../../objects/objects.js';
+import { Objects } from '../../objects/index.js';
 import type { Engine } from '../../store/engine.js';
 import { hashText } from '../../base/hash.js';
 import { isEnding } from '../../sync/membership/member-table.js';

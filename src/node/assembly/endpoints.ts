@@ -14,7 +14,7 @@
  */
 import type { Socket } from 'node:net';
 import { Site } from '../runtime/link-sides.js';
-import type { Objects } from '../../objects/objects.js';
+import type { Objects } from '../../objects/index.js';
 import type { Engine } from '../../store/engine.js';
 import { limitStranger } from '../access/stranger-limit.js';
 import { noteCredentials, noteCredentialsEnd } from '../access/strangers.js';

@@ -3,7 +3,7 @@ import { whenSettled } from '../cluster/settled.js';
 import type { Erasure } from '../service/erasure.js';
 import { Compaction, type CompactionOptions } from '../storage/compaction.js';
 import { deletePrefix } from '../storage/prefix-deletion.js';
-import type { Objects } from '../../objects/objects.js';
+import type { Objects } from '../../objects/index.js';
 import type { Engine } from '../../store/engine.js';
 import type { Driver } from '../cluster/driver.js';
 import type { Waits } from '../cluster/waits.js';

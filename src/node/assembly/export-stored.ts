@@ -1,10 +1,8 @@
 /** Makes an export whole: it ends with the documents that only backing stores have. They do not enter the cache. */
 import { randomUUID } from 'node:crypto';
 import { finish } from '../../base/steps.js';
-import type { BackedCollections } from '../../objects/documents/backed-collections.js';
-import { writeFrom } from '../../objects/documents/document-objects.js';
+import { type BackedCollections, type SavedRecord, writeFrom } from '../../objects/index.js';
 import { inParallel } from '../../system/in-parallel.js';
-import type { SavedRecord } from '../../objects/records/records.js';
 import { Engine } from '../../store/engine.js';
 import { Register } from '../../store/data-types/handles/register.js';
 import type { SnapshotView } from '../../store/features/snapshots/snapshot-view.js';

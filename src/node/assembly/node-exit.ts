@@ -30,7 +30,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { MerganserError } from '../../base/error.js';
-import type { HandoverOptions } from '../../objects/blobs/slice-handover.js';
+import type { HandoverOptions } from '../../objects/index.js';
 import { within } from '../../system/within.js';
 import {
   endsWithApplication,

@@ -26,7 +26,7 @@
  */
 import { SYSTEM_CLOCK, type TestTiming } from '../runtime/wall-clock.js';
 import { qualifiedCluster } from '../../base/cluster-name.js';
-import type { Objects } from '../../objects/objects.js';
+import type { Objects } from '../../objects/index.js';
 import { Engine } from '../../store/engine.js';
 import { isDownFor } from '../../sync/membership/member.js';
 import type { PeerStatus, PeerSupply } from '../../sync/peer-status.js';

@@ -3,7 +3,7 @@
  * and searches for the data of its cluster. node-parts.ts explains the terms.
  */
 import { MAX_PARTITIONED_MEMBERS } from '../../base/limits.js';
-import type { Objects } from '../../objects/objects.js';
+import type { Objects } from '../../objects/index.js';
 import type { ReplicatorOptions } from '../../sync/options.js';
 import type { Credentials } from '../access/credentials.js';
 import { AwaitedMembers } from '../cluster/awaited-members.js';

@@ -8,10 +8,7 @@
  * because of them.
  */
 import { join } from 'node:path';
-import type { BackedBucketOptions } from '../../objects/buckets/backed-bucket.js';
-import type { Objects } from '../../objects/objects.js';
-import { DiskTier } from '../../objects/slices/disk-tier.js';
-import { Slices } from '../../objects/slices/slices.js';
+import { type BackedBucketOptions, DiskTier, type Objects, Slices } from '../../objects/index.js';
 import { openBackingStores } from './backing-address.js';
 import type { InternalErrors } from '../runtime/internal-errors.js';
 import type { ResolvedOptions } from './node-options.js';

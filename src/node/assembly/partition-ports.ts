@@ -3,7 +3,7 @@
  * partitions uses none.
  */
 import type { LeaseSource } from '../../store/data-types/shares/lease-source.js';
-import type { Objects } from '../../objects/objects.js';
+import type { Objects } from '../../objects/index.js';
 import type { CellGroup } from '../../store/replica/cells/cell-group.js';
 import type { ExactDigest } from '../../store/replica/digests/exact-digest.js';
 import type { Store } from '../../store/api/store.js';

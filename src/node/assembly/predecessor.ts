@@ -1,5 +1,5 @@
 /** What a closed node leaves to its next incarnation in the same process. It keeps no store of that node in memory. */
-import type { Slices } from '../../objects/slices/slices.js';
+import type { Slices } from '../../objects/index.js';
 import type { SavedTable } from '../../sync/membership/saved-members.js';
 import type { CarriedData } from '../storage/carried-data.js';
 

@@ -5,7 +5,7 @@
  * A role is created when only the engine and the memory control exist. Each `…Options` method runs just before its
  * part is created, so only callbacks may read the later parts.
  */
-import type { Objects } from '../../objects/objects.js';
+import type { Objects } from '../../objects/index.js';
 import type { Engine } from '../../store/engine.js';
 import type { ReplicatorOptions } from '../../sync/options.js';
 import type { Replicator } from '../../sync/replicator.js';

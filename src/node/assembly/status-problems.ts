@@ -8,7 +8,7 @@ import { absenceRemedy } from '../../base/advice.js';
 import { describeValue } from '../../base/argument.js';
 import { isAboutSplit } from '../../base/cluster-name.js';
 import { MAX_CLOSED_MEMBERS, MAX_RELAYED_ACTORS } from '../../base/limits.js';
-import type { ObjectsStatus, QueueStatus } from '../../objects/status.js';
+import type { ObjectsStatus, QueueStatus } from '../../objects/index.js';
 import type { Membership } from '../../sync/membership/membership.js';
 import { listNames } from '../../sync/scrub/name-list.js';
 import type { MemberStatus } from '../cluster/cluster.js';

@@ -29,7 +29,7 @@ import { noteCredentials } from '../access/strangers.js';
 import { isToken } from '../access/token-text.js';
 import { type Answer, answer as answerPeer, PROOF_HEADER } from '../cluster/peers/peer-proof.js';
 import { CERTIFICATE_HEADER, MEMBER_HEADER, PEER_SOCKET } from '../cluster/peers/peer-socket.js';
-import { lacksDocName, onlyYWebsocket } from '../frontends/yjs/hocuspocus.js';
+import { lacksDocName, onlyYWebsocket } from '../http/doc-address.js';
 import type { Hosts } from '../http/hosts.js';
 import type { Origins } from '../http/origins.js';
 import type { RefusalLog } from '../http/refusal-log.js';

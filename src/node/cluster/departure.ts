@@ -20,7 +20,7 @@
  */
 import { hasDotsBeyond } from '../../crdt/merge/chain.js';
 import { VersionVector } from '../../crdt/version-vector.js';
-import type { Objects } from '../../objects/objects.js';
+import type { Objects } from '../../objects/index.js';
 import { INTERNAL } from '../../store/replica/cells/cells.js';
 import type { Engine } from '../../store/engine.js';
 import type { Handover } from '../../sync/membership/handover.js';

@@ -21,8 +21,14 @@ import { Agent, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import { finished } from 'node:stream';
 import { onAbort } from '../../base/abort.js';
-import { type Cluster, type OtherNode, silentLast } from '../../objects/blobs/copies.js';
-import { MAX_SEALED_BYTES, type Sealed, sliceName } from '../../objects/slices/slice.js';
+import {
+  type Cluster,
+  MAX_SEALED_BYTES,
+  type OtherNode,
+  type Sealed,
+  silentLast,
+  sliceName,
+} from '../../objects/index.js';
 import type { AccessControl } from '../access/access-control.js';
 import { administratorHeader } from '../access/administrator-proof.js';
 import { decryptSlice, encryptSlice, ENCRYPTION_BYTES } from '../access/slice-encryption.js';

@@ -9,9 +9,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MerganserError } from '../../base/error.js';
-import type { Objects } from '../../objects/objects.js';
-import { NAMES_AT_ONCE } from '../../objects/blobs/slice-handover.js';
-import { MAX_SEALED_BYTES } from '../../objects/slices/slice.js';
+import { MAX_SEALED_BYTES, NAMES_AT_ONCE, type Objects } from '../../objects/index.js';
 import type { AccessControl } from '../access/access-control.js';
 import { isAdministratorProof, sharedFingerprint } from '../access/administrator-proof.js';
 import { decryptSlice, ENCRYPTION_BYTES, encryptSlice } from '../access/slice-encryption.js';

@@ -1,5 +1,5 @@
 /** Finds the documents that an operation needs from a backing store (objects/documents/unloaded-documents.ts). */
-import type { UnloadedDocuments } from '../../objects/documents/unloaded-documents.js';
+import type { UnloadedDocuments } from '../../objects/index.js';
 import { isWrite, Op, typeOf } from '../../protocol/methods.js';
 import type { Operation } from '../../protocol/operands.js';
 import { transactionOf } from '../../protocol/transaction.js';

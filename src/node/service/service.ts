@@ -5,7 +5,7 @@
  * Invariant: clients are served only after the node is ready, because until then the store may lack their sessions.
  */
 import { MerganserError } from '../../base/error.js';
-import type { UnloadedDocuments } from '../../objects/documents/unloaded-documents.js';
+import type { UnloadedDocuments } from '../../objects/index.js';
 import type { Engine } from '../../store/engine.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { DurabilityQueue } from '../cluster/durability.js';

@@ -17,7 +17,7 @@ import { FORMAT, PARTITIONED_FORMAT, SLICES_FORMAT } from './backup.js';
 import { type Readable, RecordReader } from './records.js';
 import { StreamedFile } from './streamed-file.js';
 import { Turn } from '../../system/turn.js';
-import type { SliceSink } from '../../objects/blobs/backup-slices.js';
+import type { SliceSink } from '../../objects/index.js';
 
 /** The first byte of JSON records. No message begins with it. */
 const BRACE = 0x7b;

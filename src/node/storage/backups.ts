@@ -16,9 +16,7 @@ import { DocumentFilter } from './document-filter.js';
 import { DownloadLimit } from './download-limit.js';
 import { StreamedFile } from './streamed-file.js';
 import { Undelete } from './undelete.js';
-import type { BackupSlices } from '../../objects/blobs/backup-slices.js';
-import type { BackedCollections } from '../../objects/documents/backed-collections.js';
-import type { RestoredDocuments } from '../../objects/documents/document-restore.js';
+import type { BackedCollections, BackupSlices, RestoredDocuments } from '../../objects/index.js';
 import type { RestoreRequest } from './copy-options.js';
 
 export interface BackupsOptions {

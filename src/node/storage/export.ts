@@ -22,7 +22,7 @@ import { type CopyOptions, renamed } from './copy-options.js';
 import { type CopySummary, KeyCopy, type Line } from './key-copy.js';
 import { linesIn } from './lines.js';
 import { Turn } from '../../system/turn.js';
-import type { UnloadedDocuments } from '../../objects/documents/unloaded-documents.js';
+import type { UnloadedDocuments } from '../../objects/index.js';
 
 /** An export lists the keys in pages of this size. */
 const KEYS_AT_ONCE = 1000;

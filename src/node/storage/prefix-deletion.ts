@@ -7,7 +7,7 @@ import { ITEMS_PER_STEP, LATER, type Steps } from '../../base/steps.js';
 import { utf8 } from '../../base/text.js';
 import { bounded } from '../../crdt/bounded/bounded.js';
 import { expiry } from '../../crdt/scalars/expiry.js';
-import type { BackedCollections } from '../../objects/documents/backed-collections.js';
+import type { BackedCollections } from '../../objects/index.js';
 import type { PrefixDeletionAnswer, PrefixDeletionRequest } from '../../protocol/prefix-deletion.js';
 import { accessOf } from '../../store/api/store.js';
 import { hasGivenExpiry, keepExpiryOfDeleted } from '../../store/data-types/expiry/key-expiry.js';

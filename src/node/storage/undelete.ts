@@ -13,7 +13,7 @@ import type { SnapshotView } from '../../store/features/snapshots/snapshot-view.
 import { JournalReader } from '../../sync/journal/journal-reader.js';
 import type { NodeLog } from '../runtime/log.js';
 import { inParallel } from '../../system/in-parallel.js';
-import type { UnloadedDocuments } from '../../objects/documents/unloaded-documents.js';
+import type { UnloadedDocuments } from '../../objects/index.js';
 import { Turn } from '../../system/turn.js';
 import { dataTypeOf } from '../../store/data-types/data-type.js';
 import type { BackupHeader } from './backup-summary.js';

@@ -4,8 +4,7 @@
  */
 import { createCipheriv, createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import type { BackedContent, BackedPart, BackingStore } from '../../objects/backing/backing-store.js';
-import { etagOfParts } from '../../objects/blobs/etag.js';
+import { type BackedContent, type BackedPart, type BackingStore, etagOfParts } from '../../objects/index.js';
 import { compareUtf8 } from '../../base/text-order.js';
 import { must } from '../law-broken.js';
 import type { Clause } from './contract.js';

@@ -13,7 +13,7 @@ import type { HttpBindings } from '@hono/node-server';
 import { Hono, type MiddlewareHandler } from 'hono';
 import { bodyLimit } from 'hono/body-limit';
 import type { MerganserError } from '../../../base/error.js';
-import type { Objects } from '../../../objects/objects.js';
+import type { Objects } from '../../../objects/index.js';
 import type { EvictionOrders } from '../../../sync/membership/evictions.js';
 import type { MemberStatus } from '../../cluster/cluster.js';
 import { type Recipient, recipientRefusal } from '../../access/recipient.js';

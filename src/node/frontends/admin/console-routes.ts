@@ -8,7 +8,7 @@ import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { Hono } from 'hono';
 import { checkCollectionName, documentPrefix } from '../../../base/collection-name.js';
 import { MerganserError } from '../../../base/error.js';
-import type { ObjectStore } from '../../../objects/object-store.js';
+import type { ObjectStore } from '../../../objects/index.js';
 import type { AccessControl } from '../../access/access-control.js';
 import { permissionKey } from '../../access/permission-key.js';
 import type { Permissions, Readable } from '../../access/permissions.js';

@@ -7,7 +7,7 @@
  * Names and units follow https://prometheus.io/docs/practices/naming/. docs/operate/monitoring.md explains them.
  */
 import { collectDefaultMetrics, Counter, Gauge, Histogram, Registry } from 'prom-client';
-import type { QueueStatus } from '../../../objects/status.js';
+import type { QueueStatus } from '../../../objects/index.js';
 import type { PartitionsStatus } from '../../../sync/partitions/overview.js';
 import type { NodeStatus } from '../../cluster/status.js';
 import type { OperationCount } from '../../service/recorder.js';

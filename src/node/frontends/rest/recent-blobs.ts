@@ -5,7 +5,7 @@
  * Cost: at most 5 MB, because the cache copies the content of a blob only up to 4 KB.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { ObjectReader } from '../../../objects/object-store.js';
+import type { ObjectReader } from '../../../objects/index.js';
 import type { Permissions } from '../../access/permissions.js';
 import { isPlainRead } from '../../http/objects/read-conditions.js';
 import { type HeaderList, sendWhole, shortText } from '../../http/whole-answer.js';

@@ -22,7 +22,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { joinBytes } from '../../../base/byte-array.js';
 import { MerganserError } from '../../../base/error.js';
-import type { ObjectStore } from '../../../objects/object-store.js';
+import type { ObjectStore } from '../../../objects/index.js';
 import { finish, isSteps, type Steps } from '../../../base/steps.js';
 import { checkOperation } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';

@@ -2,17 +2,11 @@
  * Recognises the provider of Hocuspocus, in order to tell it why it cannot work. Its protocol resembles that of
  * y-websocket, but its address names no doc, and each message begins with the name of one.
  */
-import { MerganserError } from '../../../base/error.js';
 
 /** After the name: the kind of a first message, and its subtype 0. */
 const [SYNC, AUTHENTICATION] = [0, 2];
 /** A shorter name cannot be told from the kind of a message of y-websocket. */
 const MIN_NAME_BYTES = 2;
-
-/** The addresses that such a provider is usually given. */
-export function lacksDocName(path: string): boolean {
-  return path === '/' || path === '/doc' || path === '/doc/';
-}
 
 export function isOfHocuspocus(message: Uint8Array): boolean {
   const [first = 0, second = 0] = message;
@@ -20,11 +14,4 @@ export function isOfHocuspocus(message: Uint8Array): boolean {
   return (
     first >= MIN_NAME_BYTES && (message[end] === SYNC || message[end] === AUTHENTICATION) && message[end + 1] === 0
   );
-}
-
-/** Short enough for the reason in a close frame. */
-export function onlyYWebsocket(): MerganserError {
-  const message =
-    'only the protocol of y-websocket works, at /doc/KEY, not that of Hocuspocus; the SDK connects to /client';
-  return new MerganserError('NOT_FOUND', message);
 }

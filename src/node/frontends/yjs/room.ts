@@ -39,7 +39,8 @@ import { closeToFreeMemory, type TcpConnection } from '../../memory/connection-m
 import type { MessagePace } from '../../runtime/message-pace.js';
 import { TaskQueue } from '../../runtime/task-queue.js';
 import { RoomAwareness } from './awareness.js';
-import { isOfHocuspocus, onlyYWebsocket } from './hocuspocus.js';
+import { isOfHocuspocus } from './hocuspocus.js';
+import { onlyYWebsocket } from '../../http/doc-address.js';
 import { Editor } from './editor.js';
 import {
   AWARENESS,

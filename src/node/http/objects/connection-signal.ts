@@ -5,7 +5,7 @@
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { MerganserError } from '../../../base/error.js';
-import { heldBytes } from '../../../objects/blobs/held-memory.js';
+import { heldBytes } from '../../../objects/index.js';
 
 /** The most recently created signal of each connection. */
 const signals = new WeakMap<Socket, AbortSignal>();

@@ -10,7 +10,7 @@ import { once } from 'node:events';
 import type { IncomingHttpHeaders, ServerResponse } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { MerganserError } from '../../../base/error.js';
-import type { ObjectInfo, ObjectReader } from '../../../objects/object-store.js';
+import type { ObjectInfo, ObjectReader } from '../../../objects/index.js';
 import { type HeaderList, sendWhole } from '../whole-answer.js';
 import { connectionSignal } from './connection-signal.js';
 import { conditionsIn, needsFullResponse } from './read-conditions.js';

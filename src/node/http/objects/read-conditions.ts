@@ -1,8 +1,7 @@
 /** Evaluates the conditions of a request for an object, such as `If-None-Match` (RFC 9110, section 13). */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { MerganserError } from '../../../base/error.js';
-import { parseHttpDate } from '../../../objects/buckets/http-date.js';
-import type { ObjectInfo } from '../../../objects/object-store.js';
+import { type ObjectInfo, parseHttpDate } from '../../../objects/index.js';
 
 /** The conditions in the headers of a request. */
 export interface ReadConditions {

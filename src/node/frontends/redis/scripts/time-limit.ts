@@ -4,11 +4,12 @@
  *
  * Cost: one clock reading per check. Only a long script also makes a system call for the CPU time.
  */
+import { MAX_SCRIPT_MS } from '../../../../base/limits.js';
 import { longWork } from '../../../../base/long-work.js';
 import { performance } from 'node:perf_hooks';
 
 /** The limit for one command. It includes compiling the script, and converting its arguments and result. */
-export const SCRIPT_TIME: { maxMs: number } = { maxMs: 20_000 };
+export const SCRIPT_TIME: { maxMs: number } = { maxMs: MAX_SCRIPT_MS };
 /** To spare short scripts the system call, this first part of the elapsed time simply counts as CPU time. */
 const UNMEASURED_MS = 10;
 /** Other clients are answered every `ANSWER_MS`, or less often if that would take over a tenth of the time. */
