@@ -4,7 +4,7 @@
  */
 import { isPlainObject } from '../../../../base/argument.js';
 import { fieldsOf } from '../../../../base/encoded-items.js';
-import { ANY_BYTES, ANY_OBJECT, ANY_STRING, Writer } from '../../../../base/bytes.js';
+import { ANY_BYTES, ANY_OBJECT, ANY_STRING, type Writer } from '../../../../base/bytes.js';
 import { EncodedValue } from '../../../../base/encoded-value.js';
 import { compareSpans, prefixedSpan, type Span, spanOf } from '../../../../base/span.js';
 import type { ElementReader } from '../../../../store/api/element-cursor.js';
