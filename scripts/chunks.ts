@@ -19,6 +19,7 @@ const SHARED = [
   'crdt/settings',
   'store/features/collections/key-parts',
   'store/features/collections/schema',
+  'store/features/totals/fields/reading',
   'store/features/totals/totals-request',
   'sync/scrub/name-list',
 ];

@@ -19,7 +19,7 @@ it.each([
   ['client.cjs', false],
   ['cli.cjs', false],
   // The commands that read and write keys, such as `merganser get`.
-  ['chunks/data.cjs', false],
+  ['chunks/process-terminal.cjs', false],
 ])('only a node needs the engine: %s loads it: %s', async (file, loadsEngine) => {
   const program = `process.on('exit', () => console.log(Object.keys(require.cache).join()));
     require(${JSON.stringify(join(BUNDLE, file))});`;
