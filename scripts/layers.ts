@@ -1,7 +1,7 @@
 /**
  * Checks the layers of ARCHITECTURE.md: a file imports only its own layer and lower ones, node and client do not import each other,
- * the folders of store and of node import only downwards, no imports are circular, and no front end reaches past the store to its
- * replica. Imports of types count too.
+ * the folders of store and of node import only downwards, no imports are circular, front ends import only store/api
+ * and never read the replica, and the additions are used through their entries. Imports of types count too.
  *
  * dependency-cruiser reports no violation if it finds no TypeScript compiler, because it then reads no file. Therefore this
  * script also fails if a source file was not read.
@@ -63,6 +63,13 @@ const NODE_FOLDERS: readonly string[] = [
 ];
 const NODE_ENTRY_POINTS: readonly string[] = ['index.ts', 'create-node.ts'];
 const FRONTENDS = 'src/node/frontends/';
+/** Each folder is used only through its entry, except by the other folders of the same addition (`own`). */
+const ENTRIES: readonly { readonly folder: string; readonly entry: string; readonly own: readonly string[] }[] = [
+  { folder: 'node/frontends/redis', entry: 'redis-clients', own: ['node/partitions/redis', 'cli/redis'] },
+  { folder: 'node/partitions/redis', entry: 'redis-cluster', own: [] },
+  { folder: 'objects', entry: 'index', own: ['node/frontends/s3'] },
+  { folder: 'node/frontends/yjs', entry: 'rooms', own: [] },
+];
 const PURE = '^src/(base|crdt|store|protocol|sync)/';
 const BROWSER = '^src/(client|react|console)/';
 
@@ -83,8 +90,24 @@ function onlyDownwards(layer: string, folders: readonly string[]): IForbiddenRul
   }));
 }
 
+const entries = ENTRIES.map(({ folder, entry, own }): IForbiddenRuleType => ({
+  name: `entry-of-${folder}`,
+  comment: `${folder} is used through ${entry}.ts`,
+  severity: 'error',
+  from: { path: '^src/', pathNot: `^src/(${[folder, ...own].join('|')})/` },
+  to: { path: `^src/${folder}/`, pathNot: `^src/${folder}/${entry}\\.ts$` },
+}));
+
 const forbidden: IForbiddenRuleType[] = [
   ...layers,
+  ...entries,
+  {
+    name: 'redis-formats-only',
+    comment: 'the commands that copy from and to Redis share only its formats and errors with the server',
+    severity: 'error',
+    from: { path: '^src/cli/redis/' },
+    to: { path: `^${FRONTENDS}redis/`, pathNot: `^${FRONTENDS}redis/(dump/|resp/redis-error\\.ts$)` },
+  },
   ...onlyDownwards('store', STORE_FLOORS),
   ...onlyDownwards('node', NODE_FOLDERS),
   {
@@ -102,11 +125,11 @@ const forbidden: IForbiddenRuleType[] = [
     to: { path: '^src/node/frontends/', pathNot: '^src/node/frontends/$1/' },
   },
   {
-    name: 'no-replica',
-    comment: 'front ends use the service, the handles and `store.commands`',
+    name: 'store-api-only',
+    comment: 'front ends import nothing of the store but its top floor',
     severity: 'error',
     from: { path: `^${FRONTENDS}` },
-    to: { path: '^src/store.*/(replica|access)\\.ts$' },
+    to: { path: '^src/store/', pathNot: '^src/store/api/' },
   },
   { name: 'no-circular', severity: 'error', from: {}, to: { circular: true } },
   // Node.js 20 lacks `node:sqlite`, which an example uses.

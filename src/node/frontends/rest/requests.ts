@@ -22,7 +22,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { joinBytes } from '../../../base/byte-array.js';
 import { MerganserError } from '../../../base/error.js';
-import type { ObjectStore } from '../../../objects/object-store.js';
+import type { ObjectStore } from '../../../objects/index.js';
 import { finish, isSteps, type Steps } from '../../../base/steps.js';
 import { checkOperation } from '../../access/operations.js';
 import type { Permissions } from '../../access/permissions.js';
@@ -126,7 +126,7 @@ export class DataRequests implements Frontend {
     this.#host = host;
     this.#recentReads = new RecentReads(host.readOrder);
     this.#longBodies = new LongBodies(host.connectionMemory);
-    this.#values = new ValueAnswers(host.service.store, host.connectionMemory);
+    this.#values = new ValueAnswers(host.service, host.connectionMemory);
     this.#streams = new EventStreams(host.service, host.connectionMemory);
   }
 
