@@ -29,6 +29,8 @@ export interface SubscribeOptions extends CallOptions {
 /** The checked options of a subscription. */
 export interface SubscriptionSettings extends CallOptions {
   readonly throttleMs?: number;
+  /** The client's own throttle, for which a test cluster waits. */
+  readonly limited?: { readonly isHolding: boolean } | undefined;
   /** Returns false if the error must be reported as an event. */
   readonly handleError?: (error: MerganserError) => boolean;
 }

@@ -195,7 +195,7 @@ export class Calls {
       const limited = throttleMs === 0 ? undefined : new Throttle(throttleMs, deliver);
       const received =
         limited === undefined ? listener : (value: T): void => limited.offer([value, this.sink.user?.lastChange]);
-      const settings = { ...limits, throttleMs, handleError };
+      const settings = { ...limits, throttleMs, limited, handleError };
       const end: OpenSubscription = this.sink.subscribe(this.target, operationOf(code, operands), received, settings);
       return end;
     });

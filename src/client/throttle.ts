@@ -14,6 +14,10 @@ export class Throttle<T> {
     this.#deliver = deliver;
   }
 
+  get isHolding(): boolean {
+    return this.#timer !== undefined;
+  }
+
   /** Delivers the value now, or at the end of the interval unless a later one replaces it. */
   offer(value: T): void {
     this.#latest = value;

@@ -207,7 +207,7 @@ export class TestCluster<Region extends string = string> {
     const clients = this.#clients.filter(({ region }) => names.includes(region as Region));
     const countEvents = (): number => clients.reduce((sum, { events }) => sum + events, 0);
     const isServed = (): boolean =>
-      nodes.every(hasServedSubscribers) && clients.every(({ throttledUntil }) => throttledUntil < performance.now());
+      nodes.every(hasServedSubscribers) && !clients.some(({ isThrottling }) => isThrottling);
     let deadline: number | undefined;
     for (let [round, events] = [0, -1]; round < MAX_ROUNDS && events !== countEvents(); round++) {
       events = countEvents();

@@ -111,6 +111,26 @@ it('converged waits for subscriptions, and for what their listeners write', asyn
   }
 });
 
+it('converged waits for a throttled value, also if its timer is late', async () => {
+  const cluster = await aTestCluster({ regions: ['us'] });
+  const calls = cluster.client('us').counter('calls');
+  let shown = 0;
+  const show = (n: number) => {
+    shown = n;
+  };
+  calls.subscribe(show, { throttle: 100 });
+  await cluster.converged();
+  // A busy process fires its timers late.
+  const { setTimeout: punctual } = globalThis;
+  const late = vi.spyOn(globalThis, 'setTimeout').mockImplementation((run, ms = 0) => punctual(run, ms + 150));
+  atTheEnd(() => late.mockRestore());
+  for (let n = 1; n <= 5; n++) {
+    await calls.increment();
+    await cluster.converged();
+    expect(shown).toBe(n);
+  }
+});
+
 it.each(['local', 'session'] as const)(
   'converged waits until a client has restored its shares (%s reads)',
   async (read) => {

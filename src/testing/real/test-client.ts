@@ -2,7 +2,7 @@
 import type { KeyWriteOptions } from '../../client/call-options.js';
 import { Database } from '../../client/database.js';
 import type { ConnectOptions } from '../../client/index.js';
-import { clearTimeout, performance, setTimeout } from '../../node/runtime/real-time.js';
+import { clearTimeout, setTimeout } from '../../node/runtime/real-time.js';
 
 /** Longer than the longest pause between two attempts to connect. A client whose token is refused never answers. */
 const ANSWER_MS = 5_000;
@@ -22,8 +22,7 @@ export class TestClient {
   readonly region: string;
   /** Rises with each write, subscription and delivered value. */
   events = 0;
-  /** Until when a throttle may hold a value back, by `performance.now()`. */
-  throttledUntil = 0;
+  readonly #throttles: { readonly isHolding: boolean }[] = [];
   readonly #holdsReads: boolean;
   readonly #hasTokenFunction: boolean;
 
@@ -46,18 +45,19 @@ export class TestClient {
       }) as Promise<never>;
     };
     sink.subscribe = (target, operation, listener, settings): (() => void) => {
-      const throttleMs = settings?.throttleMs ?? 0;
-      let shownAt = -Infinity;
+      if (settings?.limited !== undefined) this.#throttles.push(settings.limited);
       const received = (value: never): void => {
-        const now = performance.now();
-        if (shownAt <= now) shownAt = Math.max(now, shownAt + throttleMs);
-        if (throttleMs > 0) this.throttledUntil = Math.max(this.throttledUntil, shownAt + PAUSE_MS);
         this.events++;
         listener(value);
       };
       this.events++;
       return subscribe(target, operation, received, settings);
     };
+  }
+
+  /** Whether a throttle holds a value back from its listener. */
+  get isThrottling(): boolean {
+    return this.#throttles.some(({ isHolding }) => isHolding);
   }
 
   /** Whether a connection is due. With a token function, a refused client tries for ever, which a test may intend. */
