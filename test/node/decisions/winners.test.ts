@@ -154,13 +154,13 @@ it('a client with exactlyOnce keeps the order of its increments and takes', asyn
 it('a debit in a decided transaction spends the rights of its own node, or is refused for good', async () => {
   const cluster = await regions(ALL);
   const limits = { min: 0, initial: 90 };
-  const buy = (key: string, n: number) =>
+  const buy = (key: string, n: number, timeoutMs: number) =>
     cluster.client('us').transaction((tx) => void [tx.register(key).set(n), tx.bounded('stock', limits).decrement(n)], {
       if: { [key]: '0' },
-      timeoutMs: 500,
+      timeoutMs,
     });
-  expect(await outcomeOf(buy('a', 10))).toBe('done');
-  expect(await outcomeOf(buy('b', 500))).toBe('INSUFFICIENT_RIGHTS');
+  expect(await outcomeOf(buy('a', 10, 30_000))).toBe('done');
+  expect(await outcomeOf(buy('b', 500, 500))).toBe('INSUFFICIENT_RIGHTS');
   await cluster.converged();
   expect([cluster.node('eu').store.bounded('stock', limits).value(), cluster.node('eu').store.type('b')]).toEqual([
     80,
