@@ -47,6 +47,17 @@ it('a node without data that cannot reach its cluster does not know what it lack
   await expect.poll(coverageAt(node)).toEqual(COMPLETE);
 });
 
+it('a node has reached its cluster for good, also if its seed has dialled it and then left', async () => {
+  const listen = `127.0.0.1:${await freePort(new Set())}`;
+  // Of two links, the one that the lower name has dialled stays.
+  const node = await aNode({ region: 'us', node: 'us-1', join: [listen] });
+  const seed = await aNode({ region: 'eu', node: 'eu-1', listen, join: [urlOf(node)] });
+  await expect.poll(() => node.status().seeds[0].code).toBe('DUPLICATE_LINK');
+  await seed.leave();
+  await expect.poll(() => node.status().seeds[0].code).not.toBe('DUPLICATE_LINK');
+  expect(await coverageAt(node)()).toEqual({ ...COMPLETE, missing: ['eu'] });
+});
+
 it('only an allowed page may ask another member, and only with a token', async () => {
   const url = urlOf(await aClosedNode({ allowOrigins: ['https://wall.example'] }));
   const ask = async (method, path, origin) => {

@@ -15,7 +15,7 @@ import type { Permissions, Readable } from '../../access/permissions.js';
 import { safeHeaders, sendObject } from '../../http/objects/object-answer.js';
 import { problem, statusOf } from '../../http/problem.js';
 import type { Activity } from '../../service/activity.js';
-import { isRedundant, type NodeStatus } from '../../cluster/status.js';
+import type { NodeStatus } from '../../cluster/status.js';
 import type { Coverage } from '../../../sync/replication/coverage.js';
 import { sameOrigin } from './admin.js';
 
@@ -31,6 +31,7 @@ export interface ConsoleSource {
   missingWriters(peers: NodeStatus['peers']): string[];
   /** The same for the other nodes whose partitions this node's clients read. */
   missingAtHolders(): Promise<readonly string[]>;
+  readonly waits: { unmetSeeds(): readonly string[] };
   status(): NodeStatus;
   activity(): Activity;
   /** The reason why no client can be served now. */
@@ -60,9 +61,9 @@ async function namesIn(body: AsyncIterable<Buffer>): Promise<{ text: string; lis
 }
 
 function coverageOf(source: ConsoleSource): Coverage {
-  const { ready, complete, seeds, peers, partitions } = source.status();
+  const { ready, peers, partitions } = source.status();
   // Without a data folder, a restarted node knows of its cluster only by the addresses that it was told to join.
-  const isAlone = !complete && peers.length === 0 && seeds.some((seed) => !seed.synced && !isRedundant(seed));
+  const isAlone = peers.length === 0 && source.waits.unmetSeeds().length > 0;
   return {
     missing: source.missingWriters(peers),
     unserved: partitions === undefined ? 0 : partitions.lost.length + partitions.unavailable.length,
