@@ -81,6 +81,7 @@ it('a wall continues at another member, is not on target without a region, and a
   const us = await running(['start', ...flags], 1);
   atTheEnd(() => us.stop());
   const { page, shows, picture } = await aScreen();
+  eu.store.gauge('waiting').set(1);
   eu.store.register('boards/wall').set({ tiles: [{ key: 'waiting', type: 'gauge', alert: { above: 5 } }] });
   const tokens = [];
   for (const name of ['a', 'b', 'c']) tokens.push(await aToken(eu, name, ['read:*']));
@@ -94,10 +95,10 @@ it('a wall continues at another member, is not on target without a region, and a
   };
   await page.goto(us.urls[0] + WALL);
   await logIn();
-  await shows('waiting', '0✓ on target');
+  await shows('waiting', '1✓ on target');
   await administer(eu, '/v1/admin/tokens/revoke', { name: 'a' });
   await logIn();
-  await shows('waiting', '0✓ on target');
+  await shows('waiting', '1✓ on target');
   await (await page.waitForResponse('**/console/cluster')).finished();
 
   us.child.kill('SIGKILL');
@@ -198,17 +199,18 @@ it('a wall misses a region that was evicted, and shows the times in a log as suc
   const us = await aBuiltNode();
   const eu = await aBuiltNode({ region: 'eu', join: [us.url] });
   const { page, shows } = await aScreen();
+  us.store.gauge('waiting').set(1);
   us.store.log('latest').append({ startedAt: Date.now(), caller: 1_555_010_000 });
   us.store
     .register('boards/wall')
     .set({ tiles: [{ key: 'waiting', type: 'gauge', alert: { above: 5 } }, { key: 'latest' }] });
   const asked = page.waitForResponse('**/console/cluster');
   await page.goto(us.url + WALL);
-  await shows('waiting', '0✓ on target');
+  await shows('waiting', '1✓ on target');
   await shows('latest', /1555010000/);
   await shows('latest', /(?:\d\d:\d\d:\d\d.*){2}/);
   await (await asked).finished();
   await administer(us, '/v1/admin/evict', { node: eu.status().node, force: true });
-  await shows('waiting', '0? may be incomplete');
+  await shows('waiting', '1? may be incomplete');
   expect(await page.locator('.freshness').textContent()).toContain('without the latest writes of eu');
 });
