@@ -67,7 +67,7 @@ const FRONTENDS = 'src/node/frontends/';
 const ENTRIES: readonly { readonly folder: string; readonly entry: string; readonly own: readonly string[] }[] = [
   { folder: 'node/frontends/redis', entry: 'redis-clients', own: ['node/partitions/redis', 'cli/redis'] },
   { folder: 'node/partitions/redis', entry: 'redis-cluster', own: [] },
-  { folder: 'objects', entry: 'index', own: ['node/frontends/s3'] },
+  { folder: 'objects', entry: '(index|published)', own: ['node/frontends/s3'] },
   { folder: 'node/frontends/yjs', entry: 'rooms', own: [] },
 ];
 const PURE = '^src/(base|crdt|store|protocol|sync)/';

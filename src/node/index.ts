@@ -34,35 +34,7 @@ export type {
   KeyedWaitOptions,
   WaitOptions,
 } from './cluster/waits.js';
-export {
-  type BackedContent,
-  type BackedInfo,
-  type BackedPart,
-  type BackedSource,
-  type BackedTags,
-  type BackedUpload,
-  type BackedUploads,
-  type BackedWrite,
-  type BackingStore,
-  type BackingStores,
-  type Bucket,
-  type Buckets,
-  checkCondition,
-  describeParts,
-  type JoinedPart,
-  joinParts,
-  listKeys,
-  type NumberedPart,
-  type ObjectInfo,
-  type ObjectPage,
-  type ObjectReader,
-  type ObjectsStatus,
-  type ObjectStore,
-  type Part,
-  type QueueStatus,
-  type Upload,
-  type Uploads,
-} from '../objects/index.js';
+export * from '../objects/published.js';
 export type { JwtIssuerOptions } from './access/jwt-options.js';
 export type { ReadableName } from '../store/replica/cells/cell-path.js';
 export type { ExactDigest } from '../store/replica/digests/exact-digest.js';

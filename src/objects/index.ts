@@ -2,41 +2,16 @@
 import type { FolderBacking } from './backing/folder.js';
 import type { S3Backing } from './backing/s3.js';
 
-// The service, its API and its status.
-export type {
-  Bucket,
-  Buckets,
-  JoinedPart,
-  ObjectInfo,
-  ObjectPage,
-  ObjectReader,
-  ObjectStore,
-  Part,
-  Upload,
-  Uploads,
-} from './object-store.js';
-export { Objects } from './objects.js';
-export type { FailedUpload, ObjectsStatus, QueueStatus } from './status.js';
+export * from './published.js';
 
-// Backing stores, and what programs need to write one.
-export type {
-  BackedContent,
-  BackedInfo,
-  BackedPart,
-  BackedSource,
-  BackedTags,
-  BackedUpload,
-  BackedUploads,
-  BackedWrite,
-  BackingStore,
-  BackingStores,
-  NumberedPart,
-} from './backing/backing-store.js';
-export { describeParts, joinParts, listKeys } from './backing/kit.js';
+// The service and its status.
+export { Objects } from './objects.js';
+export type { FailedUpload } from './status.js';
+
+// Backing stores.
 export type { S3Options } from './backing/s3.js';
 export { etagOfParts } from './blobs/etag.js';
 export type { BackedBucketOptions } from './buckets/backed-bucket.js';
-export { checkCondition } from './buckets/condition.js';
 
 // Documents in backing stores.
 export type { BackedCollections } from './documents/backed-collections.js';

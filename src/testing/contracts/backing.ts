@@ -4,7 +4,8 @@
  */
 import { createCipheriv, createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { type BackedContent, type BackedPart, type BackingStore, etagOfParts } from '../../objects/index.js';
+import { etagOfParts } from '../../objects/index.js';
+import type { BackedContent, BackedPart, BackingStore } from '../../objects/published.js';
 import { compareUtf8 } from '../../base/text-order.js';
 import { must } from '../law-broken.js';
 import type { Clause } from './contract.js';
