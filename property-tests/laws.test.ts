@@ -15,13 +15,13 @@ const steps = fc.integer({ min: 3, max: 60 });
 const SLOW = new Set(['doc', 'unique']);
 
 describe.each(Object.entries({ ...SUBJECTS, 'key’s expiry': expirySubject }))('a %s', (name, subject) => {
-  it('obeys the laws in every generated scenario', () => {
+  it('obeys the laws in every generated scenario', async () => {
     const obeys = fc.property(choices, steps, (list, count) => {
       checkLaws(subject, Random.chosen(list), { steps: count });
     });
-    expect(
-      fc.defaultReportMessage(fc.check(obeys, runs(SLOW.has(name) ? extent(10, 200, 50) : extent(30, 200, 200)))),
-    ).toBeUndefined();
+    await expect(
+      fc.assert(obeys, runs(SLOW.has(name) ? extent(10, 200, 50) : extent(30, 200, 200))),
+    ).resolves.toBeUndefined();
   });
 });
 

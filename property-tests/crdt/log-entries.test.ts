@@ -159,8 +159,8 @@ class ListAndArray {
   }
 }
 
-test('the chunked entries of a log equal a sorted array, and later changes do not affect copies', () => {
-  fc.assert(
+test('the chunked entries of a log equal a sorted array, and later changes do not affect copies', async () => {
+  await fc.assert(
     fc.property(fc.nat(), fc.integer({ min: 1, max: 25 }), (seed, steps) => {
       const both = new ListAndArray(seed);
       for (let i = 0; i < steps; i++) {

@@ -75,6 +75,6 @@ function play(seed: number) {
   expect(pool.count).toBe(0);
 }
 
-test('the chunked sums of a window equal a map, copies stay, and all chunks are released', () => {
-  fc.assert(fc.property(fc.nat(), play), runs(extent(10, 40)));
+test('the chunked sums of a window equal a map, copies stay, and all chunks are released', async () => {
+  await fc.assert(fc.property(fc.nat(), play), runs(extent(10, 40)));
 });

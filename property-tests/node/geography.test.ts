@@ -18,7 +18,7 @@ const between = (min: number, max: number): fc.Arbitrary<number> =>
 /** From centimetres to the whole earth. */
 const offset = fc.tuple(between(-1, 1), fc.integer({ min: -8, max: 2 })).map(([n, power]) => 1.8 * n * 10 ** power);
 
-it('a search examines the members at the very edge of its circle or box, each of them once', () => {
+it('a search examines the members at the very edge of its circle or box, each of them once', async () => {
   const centres = fc.record({ longitude: between(-180, 180), latitude: between(-MAX_LATITUDE, MAX_LATITUDE) });
   const property = fc.property(centres, offset, offset, (centre, east, north) => {
     const score = scoreOf({
@@ -35,5 +35,5 @@ it('a search examines the members at the very edge of its circle or box, each of
       expect(ranges.length).toBeLessThanOrEqual(25);
     }
   });
-  fc.assert(property, runs(2000));
+  await fc.assert(property, runs(2000));
 });

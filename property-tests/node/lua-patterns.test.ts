@@ -38,8 +38,8 @@ it('all functions for patterns return what those of the original Lua return', as
   const original = await OriginalLua.create();
   const interpreter = new Interpreter(await compileLua(), silentLog, 128 << 20);
   const call = { keys: [], parameters: [], execute: () => spanOf('') };
-  fc.assert(
-    fc.property(text, pattern, replacement, (...values) => {
+  await fc.assert(
+    fc.property(fc.tuple(text, pattern, replacement), (values) => {
       const names = 'local text, pattern, replacement';
       const script = `${names} = ${values.map((value) => JSON.stringify(value)).join()}${SCRIPT}`;
       const found = interpreter.run({ ...call, hash: sha1(Buffer.from(script)) }, Buffer.from(script), (stack) =>

@@ -117,9 +117,9 @@ class Subject {
   }
 }
 
-test('access by bytes has the same results as handles, and leaves the same state', () => {
+test('access by bytes has the same results as handles, and leaves the same state', async () => {
   let quick = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: 'max' }), fc.boolean(), (steps, hasSettings) => {
       const [bytes, handles] = [new Subject(true, hasSettings), new Subject(false, hasSettings)];
       for (const each of steps) expect(bytes.run(each)).toEqual(handles.run(each));

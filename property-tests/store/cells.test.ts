@@ -75,9 +75,9 @@ class CellsAndMap {
   }
 }
 
-test('a cell is found by its name, type and parent after any sequence of creations and removals', () => {
+test('a cell is found by its name, type and parent after any sequence of creations and removals', async () => {
   const step = fc.record({ name, tag: fc.integer({ min: 1, max: 2 }), of: fc.nat(5), drop: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 120, size: 'max' }), (steps) => {
       const both = new CellsAndMap();
       const answers = steps.map((s) => both.step(s));
@@ -88,8 +88,8 @@ test('a cell is found by its name, type and parent after any sequence of creatio
   );
 });
 
-test('a name in bytes finds the cell that was created with the same name as a string', () => {
-  fc.assert(
+test('a name in bytes finds the cell that was created with the same name as a string', async () => {
+  await fc.assert(
     fc.property(name, fc.nat(3), (text, parent) => {
       const cells = new Cells();
       for (const each of 'abc') cells.create(2, cells.encode(each, 0), 0, 0);
@@ -152,14 +152,14 @@ class FeedAndMap {
   }
 }
 
-test('a reader of the changes feed receives each cell that changed since its last visit exactly once', () => {
+test('a reader of the changes feed receives each cell that changed since its last visit exactly once', async () => {
   const n = fc.integer({ min: 1, max: 40 });
   const kind = (weight: number, name: FeedStep['kind']): { weight: number; arbitrary: fc.Arbitrary<FeedStep> } => ({
     weight,
     arbitrary: fc.record({ kind: fc.constant(name), n }),
   });
   const step = fc.oneof(kind(20, 'touch'), kind(3, 'remove'), kind(4, 'read'), kind(3, 'seal'));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 300, size: 'max' }), (steps) => {
       const both = new FeedAndMap();
       for (const s of steps) both.step(s);

@@ -343,9 +343,9 @@ function isResult(
   return found.every((entry, i) => compare(valueOf(entry), valueOf(sorted[i] as Found)) === 0);
 }
 
-test('queries find what a scan over all documents finds', () => {
+test('queries find what a scan over all documents finds', async () => {
   expect.hasAssertions();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer(), (seed) => {
       expect(new World(Random.seeded(seed)).run()).toEqual([]);
     }),

@@ -151,9 +151,9 @@ class World {
   }
 }
 
-test('frames that wait for each other give the same result as whole states merged one after the other', () => {
+test('frames that wait for each other give the same result as whole states merged one after the other', async () => {
   let waited = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer(), (seed) => {
       const world = new World(Random.seeded(seed));
       for (let i = 0; i < 120; i++) world.step();

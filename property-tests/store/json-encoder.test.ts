@@ -43,10 +43,10 @@ function resultOf(read: () => unknown): unknown {
   }
 }
 
-test('an encoded value becomes the JSON text that JSON.stringify returns', () => {
+test('an encoded value becomes the JSON text that JSON.stringify returns', async () => {
   const long = ['é"\n🦆'.repeat(2000), new Uint8Array(10_000).map((_, i) => i), { [OBJECT]: Array(5000).fill(0.1) }];
   const examples = long.map((value): [string] => [JSON.stringify(toJson(value))]);
-  fc.assert(
+  await fc.assert(
     fc.property(jsonTexts(), (text) => {
       const pieces = [...jsonPieces(finish(parseJsonInSteps(text)))];
       expect(Buffer.concat(pieces).toString()).toBe(JSON.stringify(JSON.parse(text)));
@@ -55,8 +55,8 @@ test('an encoded value becomes the JSON text that JSON.stringify returns', () =>
   );
 });
 
-test('a JSON text is encoded as the value that JSON.parse returns', () => {
-  fc.assert(
+test('a JSON text is encoded as the value that JSON.parse returns', async () => {
+  await fc.assert(
     fc.property(jsonTexts(), (text) => {
       expect(finish(parseJsonInSteps(text)).decode()).toEqual(fromJson(JSON.parse(text)));
     }),
@@ -64,10 +64,10 @@ test('a JSON text is encoded as the value that JSON.parse returns', () => {
   );
 });
 
-test('a damaged JSON text is refused if JSON.parse refuses it', () => {
+test('a damaged JSON text is refused if JSON.parse refuses it', async () => {
   const marks = [...Array.from('[]{}",:0-.e+\\ntu'), '"a":', '\u0001'];
   const damage = fc.tuple(fc.nat(), fc.nat(3), fc.constantFrom('', ...marks));
-  fc.assert(
+  await fc.assert(
     fc.property(jsonTexts(), damage, (text, [place, removed, added]) => {
       const at = place % (text.length + 1);
       const damaged = text.slice(0, at) + added + text.slice(at + removed);

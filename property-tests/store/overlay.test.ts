@@ -350,9 +350,9 @@ function finished<T>(parts: Generator<undefined, T, undefined>): T {
 }
 
 /** Returns the number of steps that began while a frame was not completely merged. */
-function runWorlds(count: number, hasSnapshots: boolean): number {
+async function runWorlds(count: number, hasSnapshots: boolean): Promise<number> {
   let overlaid = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer(), (seed) => {
       const world = new World(Random.seeded(seed), hasSnapshots);
       for (let i = 0; i < 150; i++) world.step();
@@ -365,10 +365,10 @@ function runWorlds(count: number, hasSnapshots: boolean): number {
   return overlaid;
 }
 
-test('reads give the same results whether a large frame is merged lazily or at once', () => {
-  expect(runWorlds(extent(12, 300), false)).toBeGreaterThan(0);
+test('reads give the same results whether a large frame is merged lazily or at once', async () => {
+  expect(await runWorlds(extent(12, 300), false)).toBeGreaterThan(0);
 });
 
-test('snapshots keep showing their moment while large frames are merged lazily', () => {
-  expect(runWorlds(extent(5, 80), true)).toBeGreaterThan(0);
+test('snapshots keep showing their moment while large frames are merged lazily', async () => {
+  expect(await runWorlds(extent(5, 80), true)).toBeGreaterThan(0);
 });

@@ -87,14 +87,14 @@ class Subject {
   }
 }
 
-test('set has the same results with and without its fast path', () => {
+test('set has the same results with and without its fast path', async () => {
   const create = vi.spyOn(RegisterFields.prototype, 'prepare');
   const run = (now: number, steps: readonly Step[]): unknown[] => {
     const subject = new Subject(now);
     return steps.map((each) => subject.run(each));
   };
   let created = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...TIMES), fc.array(step, { maxLength: 40, size: 'max' }), (now, steps) => {
       create.mockReset();
       const fast = run(now, steps);
@@ -108,9 +108,9 @@ test('set has the same results with and without its fast path', () => {
   expect(created).toBeGreaterThan(20);
 });
 
-test('a short primitive is written as a Writer writes it', () => {
+test('a short primitive is written as a Writer writes it', async () => {
   const bytes = new Uint8Array(256);
-  fc.assert(
+  await fc.assert(
     fc.property(primitive, (given) => {
       const end = writeShortPrimitive(new DataView(bytes.buffer), 3, given);
       const isShort = typeof given === 'string' ? /^[a-z]{0,127}$/.test(given) : Number.isFinite(Number(given));

@@ -164,8 +164,8 @@ function covers(seen: Seen, { node, dot }: Write): boolean {
 const NOTHING = (): void => undefined;
 
 describe('a cache in several regions', () => {
-  it('shows no replaced value, and loses only what the region itself evicts', () => {
-    expect(smallestBug(extent(1, 15, 5), (random) => new World(random, NOTHING).run())).toBeUndefined();
+  it('shows no replaced value, and loses only what the region itself evicts', async () => {
+    expect(await smallestBug(extent(1, 15, 5), (random) => new World(random, NOTHING).run())).toBeUndefined();
   });
 
   it.each(Object.entries(BUGS))('is wrong at a node that %s', (_, bug) => {

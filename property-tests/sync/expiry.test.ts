@@ -154,8 +154,8 @@ class World {
 const NOTHING = (): void => undefined;
 
 describe('keys with an expiry, written in several regions', () => {
-  it('exist until the last time that any region has given them', () => {
-    expect(smallestBug(extent(3, 40, 10), (random) => new World(random, NOTHING).run())).toBeUndefined();
+  it('exist until the last time that any region has given them', async () => {
+    expect(await smallestBug(extent(3, 40, 10), (random) => new World(random, NOTHING).run())).toBeUndefined();
   });
 
   it.each(Object.entries(BUGS))('are ended wrongly by a node that %s', (_, bug) => {

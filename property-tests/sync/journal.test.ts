@@ -96,8 +96,8 @@ class World {
   }
 }
 
-test('a journal brings back the state after its last complete frame', { timeout: 300_000 * SOAK }, () => {
-  fc.assert(
+test('a journal brings back the state after its last complete frame', { timeout: 300_000 * SOAK }, async () => {
+  await fc.assert(
     fc.property(fc.integer(), (seed) => {
       const world = new World(Random.seeded(seed));
       for (let i = 0; i < 300; i++) world.step();

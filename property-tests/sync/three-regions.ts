@@ -63,9 +63,9 @@ export function must(holds: boolean, message: string): void {
 const choices = fc.array(fc.nat({ max: 1_000_000_007 }), { minLength: 100, maxLength: 600, size: 'max' });
 
 /** Describes the smallest world in which `run` finds something wrong; undefined if there is none among so many. */
-export function smallestBug(worlds: number, run: (random: Random) => void): string | undefined {
+export function smallestBug(worlds: number, run: (random: Random) => void): Promise<unknown> {
   const property = fc.property(choices, (list) => run(Random.chosen(list)));
-  return fc.defaultReportMessage(fc.check(property, runs(worlds)));
+  return fc.assert(property, runs(worlds)).catch((error: unknown) => error);
 }
 
 /** Whether `run` finds something wrong in one of 60 worlds. */

@@ -5,8 +5,8 @@
 import { BlockList, isIP } from 'node:net';
 import { getProxyForUrl } from 'proxy-from-env';
 
-/** By precedence. The library prefers the settings of npm, which `npm start` and `npx` pass on unasked. */
-const VARIABLES: readonly string[] = ['https_proxy', 'npm_config_https_proxy', 'npm_config_proxy', 'all_proxy'];
+/** By precedence. */
+const VARIABLES: readonly string[] = ['https_proxy', 'all_proxy'];
 
 /** The URL of the proxy; undefined for a direct connection. */
 export function proxyFor(address: string): string | undefined {

@@ -46,9 +46,9 @@ describe('hash slots', () => {
   });
 });
 
-it('computes the same hash slot for a text, and for its bytes within a message', () => {
+it('computes the same hash slot for a text, and for its bytes within a message', async () => {
   const keys = fc.string({ unit: fc.constantFrom('a', 'z', ':', '{', '|', '}', 'é', '😀') });
-  fc.assert(
+  await fc.assert(
     fc.property(keys, (key) => {
       const message = Buffer.from(`{${key}}`);
       expect(hashSlotOfBytes(message, 1, message.length - 1)).toBe(slotOf(key));

@@ -8,7 +8,7 @@ import { newSecret } from '../../src/node/access/secret.js';
 import { run } from './run.js';
 
 const random = newSecret().slice('mgs_'.length);
-const key = String(generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }));
+const key = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' });
 
 it.each([
   ['a secret', `mgs_${random}`, random],

@@ -87,7 +87,7 @@ describe('the events of one call', () => {
     ]);
   });
 
-  it('are ordered pairs for any content of the cells', () => {
+  it('are ordered pairs for any content of the cells', async () => {
     const time = fc
       .integer({ min: 0, max: 86_399 })
       .map(
@@ -105,7 +105,7 @@ describe('the events of one call', () => {
       ser_time: seconds,
       server: fc.constantFrom('ADA', 'NO_SERVER'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(row, (cells) => {
         const kinds = eventsFor(cells).map(([kind]) => kind);
         const times = eventsFor(cells).map(([, at]) => at);

@@ -76,7 +76,7 @@ it('gives the answers of the previous release, or corrected ones', { timeout: 60
   const unused = new Set(CORRECTED_ANSWERS);
   for (const topic of TOPIC_NAMES)
     for (const seed of seeds(extent(20, 400))) {
-      const program = randomProgram(topic, seed);
+      const program = await randomProgram(topic, seed);
       for (const [i, call] of program.entries()) {
         const [before, now] = await Promise.all(callers.map((make) => make(call)));
         if (before === now) continue;

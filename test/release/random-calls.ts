@@ -125,8 +125,8 @@ const DATED = CLOCKS.map((clock, i) => {
 export const TOPIC_NAMES: readonly string[] = [...Object.keys(TOPICS), 'redis'];
 
 /** Redis commands that need no escapes are text, and the others JSON. */
-export function randomProgram(topic: string, seed: number): string[] {
-  if (topic === 'redis') return randomCommands(seed, 4, 30).map((command) => JSON.stringify(command));
+export async function randomProgram(topic: string, seed: number): Promise<string[]> {
+  if (topic === 'redis') return (await randomCommands(seed, 4, 30)).map((command) => JSON.stringify(command));
   const random = Random.seeded(seed);
   const pick = (items: readonly string[]): string => items[random.between(0, items.length - 1)] as string;
   const fill = (form: string): string =>

@@ -70,7 +70,7 @@ it('loses the gauge of a node that is down, although another node has sent it', 
   expect(reader.keys.get('p/open')).toBe(1);
 });
 
-it('ends with the state of the nodes, whatever the order of writes, expiries, delays and reads', () => {
+it('ends with the state of the nodes, whatever the order of writes, expiries, delays and reads', async () => {
   const action = fc.constantFrom(
     'add',
     'add',
@@ -111,7 +111,7 @@ it('ends with the state of the nodes, whatever the order of writes, expiries, de
     const { changes } = finish(a.store.feeds.page('p/'));
     expect(shown(reader.keys)).toEqual(shown(changes.map(({ key, value }) => [key, value])));
   });
-  fc.assert(property, runs(extent(30, 100)));
+  await fc.assert(property, runs(extent(30, 100)));
 });
 
 it('begins again with the cursor of another prefix or of release 0.4', () => {

@@ -88,7 +88,8 @@ export class ClusterNodes {
     const { host: firstHost = '', tls } = this.#first.options;
     // A node behind NAT announces no host, which means the one by which the client came.
     const host = announced === null || announced === '' || announced === '?' ? firstHost : announced;
-    const ownName = tls?.servername === firstHost ? { tls: { ...tls, ...serverName(host) } } : {};
+    const ownName =
+      typeof tls === 'object' && tls.servername === firstHost ? { tls: { ...tls, ...serverName(host) } } : {};
     const address = `${host}:${port}`;
     let node = this.#others.get(address);
     if (node === undefined) {

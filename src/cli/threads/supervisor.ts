@@ -102,7 +102,7 @@ export class Supervisor {
     const worker = new Worker(WORKER, { workerData, resourceLimits: { maxOldGenerationSizeMb } });
     this.#workers.set(index, worker);
     endBeforeExit(worker);
-    worker.on('error', (error) =>
+    worker.on('error', (error: Error) =>
       this.#log.error({ code: 'INTERNAL_ERROR', thread: index, error: error.stack }, 'a thread has crashed'),
     );
     return new Promise((resolve, reject) => {

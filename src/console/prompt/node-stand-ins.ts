@@ -21,6 +21,7 @@ export class EventEmitter {
   }
 }
 
-export const [env, stdout, stderr] = [{}, {}, {}];
+/** Stands for `process`. A prompt reaches none of the other default imports. */
+export default { env: {}, stdout: {}, stderr: {} };
 export const styleText = (_style: string, text: string): string => text;
 export const stripVTControlCharacters = (text: string): string => text;

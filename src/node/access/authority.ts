@@ -59,7 +59,7 @@ export async function issueCertificate(secret: ClusterSecret, hosts: readonly st
     until: new Date(start + PERIOD_MS + SPARE_DAYS * DAY_MS),
     hosts,
   });
-  return { cert, key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string };
+  return { cert, key: privateKey.export({ type: 'pkcs8', format: 'pem' }) };
 }
 
 function authorityName(fingerprint: string): string {

@@ -2,7 +2,7 @@
  * The keys of the issuer of JWTs, from a file or a JWKS address. They are read regularly, and when no key fits a token.
  * If that fails, the known keys stay.
  */
-import { createPublicKey, createSecretKey, type JsonWebKey, type KeyObject, X509Certificate } from 'node:crypto';
+import { createPublicKey, createSecretKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createRemoteJWKSet, customFetch, type JWK } from 'jose';
@@ -178,7 +178,7 @@ function keysOfSet(set: readonly JWK[]): IssuerKey[] {
     try {
       if ((jwk.use ?? 'sig') !== 'sig' || jwk.key_ops?.includes('verify') === false) return [];
       const algorithms = WITH_PUBLIC_KEY.filter((algorithm) => algorithm === (jwk.alg ?? algorithm));
-      return { key: createPublicKey({ format: 'jwk', key: jwk as JsonWebKey }), id: jwk.kid, algorithms };
+      return { key: createPublicKey({ format: 'jwk', key: jwk }), id: jwk.kid, algorithms };
     } catch {
       return [];
     }

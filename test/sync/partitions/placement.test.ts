@@ -8,7 +8,7 @@ const equalNodes = (count: number, prefix: string): Candidate[] =>
   Array.from({ length: count }, (_, i) => ({ node: `${prefix}-${i}`, machine: `${i}`, weight: 1 }));
 
 describe('placement', () => {
-  it('puts the copies of each partition on different machines, in any order of the nodes', () => {
+  it('puts the copies of each partition on different machines, in any order of the nodes', async () => {
     const aNode = fc.record({
       machine: fc.constantFrom('a', 'b', 'c', 'd', 'e'),
       weight: fc.integer({ min: 1, max: 40 }),
@@ -22,7 +22,7 @@ describe('placement', () => {
       expect(new Set(sizes)).toEqual(new Set([wanted]));
       expect(place(nodes.toReversed(), count, copies)).toEqual(placement);
     });
-    fc.assert(property, runs(extent(200, 1000)));
+    await fc.assert(property, runs(extent(200, 1000)));
   });
 
   it.each([1, 2, 3])('gives equal nodes the same share of %i copies, but for one partition', (copies) => {

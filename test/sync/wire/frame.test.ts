@@ -112,7 +112,7 @@ describe('a frame', () => {
     }
   });
 
-  it('with flipped bits is refused with a code or applied, but never throws', () => {
+  it('with flipped bits is refused with a code or applied, but never throws', async () => {
     const survives = fc.property(anyMessage, fc.nat(), fc.integer({ min: 1, max: 255 }), (which, at, flip) => {
       const bytes = (messages[which] as Uint8Array).slice();
       bytes[at % bytes.length] = (bytes[at % bytes.length] as number) ^ flip;
@@ -124,10 +124,10 @@ describe('a frame', () => {
       const evicted = node.replicator.membership.own.state === 'evicted';
       expect(code(() => node.store.increment('own'))).toBe(evicted ? 'EVICTED' : undefined);
     });
-    expect(fc.defaultReportMessage(fc.check(survives, settings))).toBeUndefined();
+    await fc.assert(survives, settings);
   });
 
-  it('of random bytes is refused without changing the data', () => {
+  it('of random bytes is refused without changing the data', async () => {
     const survives = fc.property(
       fc.constantFrom(1, 2, 3, 4, 5, 6, 7, 8, 200),
       fc.uint8Array({ maxLength: 60 }),
@@ -137,7 +137,7 @@ describe('a frame', () => {
         expect(codes.length === 0 || sameAs(node, receive([]).node)).toBe(true);
       },
     );
-    expect(fc.defaultReportMessage(fc.check(survives, settings))).toBeUndefined();
+    await fc.assert(survives, settings);
   });
 
   it('that is refused does not affect other connections', () => {

@@ -1,6 +1,6 @@
 /** XML documents of the S3 interface, as plain objects: an element that occurs several times is an array. */
 import Builder from 'fast-xml-builder';
-import sax from 'sax';
+import { parser } from 'sax';
 
 /** The children of an element, by name. A child without elements of its own is its text. */
 export type Xml = { readonly [name: string]: Xml | readonly Xml[] | string | number | boolean | undefined };
@@ -56,7 +56,7 @@ export function textOf(element: Xml[string]): string {
  * with the same name, the last one counts, except in lists.
  */
 export class XmlReader {
-  readonly #parser = sax.parser(/* strict */ true, { position: false });
+  readonly #parser = parser(/* strict */ true, { position: false });
   /**
    * A stack: the document, and the elements in it that have not ended. Each begins as an empty text, and becomes an
    * object when its first child ends.

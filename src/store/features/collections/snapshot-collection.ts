@@ -79,8 +79,8 @@ export class SnapshotCollection<T extends object = AnyDocument> {
    * Like `find`, in steps. Documents that change between two steps are read from the snapshot.
    * @param form with `'for a client'`, large values stay encoded, so that the node can copy them into its answer
    */
-  *findInSteps(query: Query<T> = NO_OPTIONS as Query<T>, form: Form = 'for a client'): Steps<Entry<T>[]> {
-    return yield* this.#runQuery(checkQuery(query), form);
+  *findInSteps(query?: Query<T>, form: Form = 'for a client'): Steps<Entry<T>[]> {
+    return yield* this.#runQuery(checkQuery(query === undefined ? NO_OPTIONS : query), form);
   }
 
   /** Like `Collection.findUnique`. The current policy must have the index. Can also fail with SNAPSHOT_CLOSED. */

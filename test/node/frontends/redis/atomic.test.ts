@@ -26,7 +26,7 @@ async function call(commands: string): Promise<Reply> {
 function sizes(): string {
   const sizeOf = (key: string): unknown => {
     const type = store.type(key);
-    return type === undefined || type === 'register' ? type : (store.open(type, key) as { size(): number }).size();
+    return type === undefined || type === 'register' ? type : store.open<{ size(): number }>(type, key).size();
   };
   return JSON.stringify([store.size, sizeOf('a'), sizeOf('b')]);
 }

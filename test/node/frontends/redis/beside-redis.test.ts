@@ -50,7 +50,7 @@ it.each([
     const [redis, node] = [await aRedis(), await RawClient.open(urlOf(await aNode()))];
     const differences: string[] = [];
     for (const seed of seeds(count)) {
-      const commands = randomCommands(seed, size, 400);
+      const commands = await randomCommands(seed, size, 400);
       for (const client of [redis, node]) client.send(Buffer.concat(commands.map((command) => requestOf(command))));
       const found: string[] = [];
       for (const [i, command] of commands.entries()) {

@@ -16,10 +16,10 @@ it('bytes that are no text become characters of a private range', () => {
   expect(nameOfBytes(new Uint8Array())).toBe('\u{10ff00}');
 });
 
-it('every key is a valid name in the store, and has its bytes back', () => {
+it('every key is a valid name in the store, and has its bytes back', async () => {
   const special = constantFrom('__proto__', '\u{10feff}', '\u{10ff00}', '\0', 'a').map((text) => Buffer.from(text));
   const bytes = oneof(uint8Array({ maxLength: 12 }), special);
-  assert(
+  await assert(
     property(array(bytes, { maxLength: 4 }), (parts) => {
       const key = Buffer.concat(parts);
       const name = checkKey(nameOfBytes(key));

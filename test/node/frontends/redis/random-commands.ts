@@ -44,8 +44,8 @@ const KEYS = Object.keys(FORMS).flatMap((type) => [`${type}0`, `${type}1`]);
 const READS = ['GET', 'HGETALL', 'LRANGE 0 -1', 'SMEMBERS', 'ZRANGE 0 -1 WITHSCORES', 'XRANGE - +', 'EXPIRETIME'];
 
 /** Fills the keys with `size` elements, changes them with `count` commands, and reads them all. */
-export function randomCommands(seed: number, size: number, count: number): string[][] {
-  const draws = fc.sample(fc.noBias(fc.nat()), { seed, numRuns: 40 * count });
+export async function randomCommands(seed: number, size: number, count: number): Promise<string[][]> {
+  const draws = await fc.sample(fc.noBias(fc.nat()), { seed, numRuns: 40 * count });
   const pick = <T>(items: readonly T[]): T => items[(draws.pop() as number) % items.length] as T;
   const oneIn = (n: number): boolean => (draws.pop() as number) % n === 0;
   const commands = [['FLUSHALL'], ...filling(0, size), ...filling(1, size / 2)];
