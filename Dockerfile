@@ -1,6 +1,6 @@
 # A node of Merganser. The settings are environment variables (docs/reference/server.md); the data is in /data.
-ARG BUILD_IMAGE=node:24-slim
-ARG RUNTIME_IMAGE=node:24-alpine
+ARG BUILD_IMAGE=node:26-slim
+ARG RUNTIME_IMAGE=node:26-alpine
 
 FROM ${BUILD_IMAGE} AS build
 WORKDIR /build

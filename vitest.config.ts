@@ -4,7 +4,7 @@
  *   none             all files, against the sources
  *   built            all files, against the build
  *   regular, long…   one suite (test/suites.ts), against the build
- *   core, runtime    a part of the regular suite
+ *   core             a part of the regular suite
  *
  * Against the build, imports of `src/` lead to `dist/`, which Node.js loads by itself. That takes much less time than
  * modules that Vitest transforms.
@@ -17,7 +17,7 @@ import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from '
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { SOAK } from './property-tests/runs.js';
 import { SlowestFiles } from './scripts/slowest-files.js';
-import { CORE, RUNTIME, suiteOf, SUITES } from './test/suites.js';
+import { CORE, suiteOf, SUITES } from './test/suites.js';
 
 /**
  * Files that take long, especially for their size: Vitest would start the smallest files last. They start first, so that
@@ -59,7 +59,7 @@ const FILES = ['test', 'property-tests']
   )
   .filter((file) => file.endsWith('.test.ts'));
 
-const SELECTIONS: typeof SUITES = { core: CORE, runtime: RUNTIME };
+const SELECTIONS: typeof SUITES = { core: CORE };
 
 const stale = Object.values({ ...SUITES, ...SELECTIONS })
   .flat()
@@ -140,7 +140,7 @@ function projectsFor(mode: string): TestProjectInlineConfiguration[] {
 export default defineConfig(({ mode }) => ({
   test: {
     allowOnly: false,
-    setupFiles: ['test/patient-waits.ts', 'test/verifying.ts', 'test/late-optimisation.ts'],
+    setupFiles: ['test/patient-waits.ts', 'test/verifying.ts'],
     // As in test/patient-waits.ts.
     expect: { poll: { timeout: 60_000 } },
     pool: 'forks',

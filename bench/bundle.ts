@@ -28,7 +28,7 @@ export async function bundleOf(program: string): Promise<string> {
     plugins: [keepsLocations],
     build: {
       ssr: program,
-      target: 'node20',
+      target: 'node26',
       outDir: FOLDER,
       rolldownOptions: {
         checks: { pluginTimings: false },

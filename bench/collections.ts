@@ -1,7 +1,7 @@
 /**
  * Measures collections in process: documents by id, writes with two indexes, queries, ids by their beginning, the pauses
  * while an index is built over a million documents, and live queries. A Map with indexes that are kept by hand shows the
- * limit of the machine. go-memdb, Redis and the SQLite of Node.js 22.13 do the same work if they are installed.
+ * limit of the machine. SQLite does the same work, and so do go-memdb and Redis if they are installed.
  */
 import type { Collection } from '../src/store/features/collections/collection.js';
 import { Engine } from '../src/store/engine.js';
@@ -135,14 +135,13 @@ function writeWith(queries: number): number {
 async function run(): Promise<Figure[]> {
   const ours = measure(ourCalls());
   const map = measure(mapCalls());
-  const sqlite = await sqliteCalls();
-  const theirs = sqlite && measure(sqlite);
+  const theirs = measure(sqliteCalls());
   const memdb = measureGoMemdb();
   const redis = await redisSets();
   const beside = (name: keyof Measured, ofRedis?: number): Pick<Figure, 'rivals'> => {
     const rivals = Object.entries({
       Map: map[name],
-      SQLite: theirs?.[name],
+      SQLite: theirs[name],
       'go-memdb': memdb?.[name],
       Redis: ofRedis,
     });

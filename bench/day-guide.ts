@@ -7,6 +7,7 @@
  * A *tracked* call is the guide's whole switch: three transactions keep a document in `active` while the call runs, and a
  * fourth one, whose id has a scope, records it under the keys of its queue.
  */
+import { DatabaseSync } from 'node:sqlite';
 import assert from 'node:assert/strict';
 import { randomInt, randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -17,7 +18,6 @@ import { cpuMs } from './cpu.js';
 import { quantile } from './figure.js';
 import { openLoop } from './open-loop.js';
 import { optionOf, scaled } from './options.js';
-import { openSqlite } from './rival-sqlite.js';
 
 const CALLS_PER_SECOND = 300;
 const PENDING = 500;
@@ -184,15 +184,14 @@ async function rival(first: Server, second: Server): Promise<Centre> {
     async show(calls) {
       const viewer = new Redis(second.port, '127.0.0.1');
       await viewer.subscribe('board');
-      return { ms: await sqliteMs(calls), close: () => viewer.disconnect() };
+      return { ms: sqliteMs(calls), close: () => viewer.disconnect() };
     },
     close: () => redis.disconnect(),
   };
 }
 
-async function sqliteMs(calls: number): Promise<number> {
-  const db = await openSqlite();
-  if (db === undefined) return Number.NaN;
+function sqliteMs(calls: number): number {
+  const db = new DatabaseSync(':memory:');
   const columns = Object.keys(aCall());
   db.exec(`CREATE TABLE calls (${columns.join()}); BEGIN`);
   const insert = db.prepare(`INSERT INTO calls VALUES (${columns.map(() => '?').join()})`);

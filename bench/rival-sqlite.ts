@@ -1,29 +1,9 @@
 /** The operations of collections.ts on a table of SQLite in memory. */
+import { DatabaseSync } from 'node:sqlite';
 import { type Calls, callAt, idOf } from './calls.js';
 
-interface Statement {
-  run(...values: unknown[]): unknown;
-  get(...values: unknown[]): unknown;
-  all(...values: unknown[]): unknown[];
-}
-
-interface SqliteDatabase {
-  exec(sql: string): unknown;
-  prepare(sql: string): Statement;
-}
-
-/** Undefined before Node.js 22.13, which has no SQLite. */
-export async function openSqlite(): Promise<SqliteDatabase | undefined> {
-  const name: string = 'node:sqlite';
-  const loaded = (await import(name).catch(() => undefined)) as
-    | { readonly DatabaseSync: new (path: string) => SqliteDatabase }
-    | undefined;
-  return loaded && new loaded.DatabaseSync(':memory:');
-}
-
-export async function sqliteCalls(): Promise<Calls | undefined> {
-  const db = await openSqlite();
-  if (db === undefined) return undefined;
+export function sqliteCalls(): Calls {
+  const db = new DatabaseSync(':memory:');
   db.exec('CREATE TABLE calls (id TEXT PRIMARY KEY, state TEXT, account TEXT, at REAL, "from" TEXT) WITHOUT ROWID');
   db.exec('CREATE INDEX by_state ON calls (state); CREATE INDEX by_account ON calls (account, at)');
   const set = db.prepare('INSERT OR REPLACE INTO calls VALUES (?, ?, ?, ?, ?)');

@@ -1,5 +1,6 @@
 /** The rows of `live` for tables: a wallboard follows today's figures by queue, and SQLite answers the same question. */
 import { deepStrictEqual } from 'node:assert';
+import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as pause } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -9,7 +10,6 @@ import { cpuMs } from './cpu.js';
 import type { Figure } from './figure.js';
 import { scaled } from './options.js';
 import { startRegion } from './peer.js';
-import { openSqlite } from './rival-sqlite.js';
 import { longestWait } from './totals.js';
 
 const BEGAN = Date.now();
@@ -105,10 +105,9 @@ async function viewBytes(size: number): Promise<number> {
   return bytes;
 }
 
-/** The shortest of three runs; undefined without SQLite. */
-async function sqliteMs(size: number, { rows }: TotalsTable): Promise<number | undefined> {
-  const db = await openSqlite();
-  if (db === undefined) return undefined;
+/** The shortest of three runs. */
+function sqliteMs(size: number, { rows }: TotalsTable): number {
+  const db = new DatabaseSync(':memory:');
   db.exec('CREATE TABLE calls (at INTEGER, queue TEXT, outcome TEXT, wait INTEGER, caller TEXT)');
   const insert = db.prepare('INSERT INTO calls VALUES (?, ?, ?, ?, ?)');
   for (let i = 0; i < size; i++) insert.run(...Object.values(callOf(i)));
@@ -127,21 +126,22 @@ async function sqliteMs(size: number, { rows }: TotalsTable): Promise<number | u
 export async function ofTables(): Promise<Figure[]> {
   const size = scaled(100_000);
   const [few, many] = [await measure(scaled(1000)), await measure(size)];
-  const theirs = await sqliteMs(size, many.first);
+  const theirs = sqliteMs(size, many.first);
   return [
     { name: 'tables: a change among 1,000 calls', value: few.changeUs, unit: 'µs of CPU' },
     {
       name: 'tables: a change among 100,000 calls',
       value: many.changeUs,
       unit: 'µs of CPU',
-      atMost: Math.min(1.5 * few.changeUs, (1000 * (theirs ?? Infinity)) / 20),
-      ...(theirs !== undefined && { rivals: { SQLite: 1000 * theirs } }),
+      atMost: Math.min(1.5 * few.changeUs, (1000 * theirs) / 20),
+      rivals: { SQLite: 1000 * theirs },
     },
     {
       name: 'tables: first value of 100,000 calls',
       value: many.firstMs,
       unit: 'ms',
-      ...(theirs !== undefined && { rivals: { SQLite: theirs }, atMost: 5 * theirs }),
+      rivals: { SQLite: theirs },
+      atMost: 5 * theirs,
     },
     { name: 'tables: first value of 100,000 calls', value: many.firstCpuMs, unit: 'ms of CPU' },
     { name: 'tables: longest wait of another client meanwhile', value: many.waitMs, unit: 'ms' },

@@ -104,7 +104,7 @@ export default defineConfig({
   build: {
     ssr: true,
     license: { fileName: 'licenses.md' },
-    target: 'node20',
+    target: 'node26',
     outDir: FOLDER,
     rolldownOptions: {
       checks: { pluginTimings: false },

@@ -132,8 +132,7 @@ const forbidden: IForbiddenRuleType[] = [
     to: { path: '^src/store/', pathNot: '^src/store/api/' },
   },
   { name: 'no-circular', severity: 'error', from: {}, to: { circular: true } },
-  // Node.js 20 lacks `node:sqlite`, which an example uses.
-  { name: 'resolvable', severity: 'error', from: {}, to: { couldNotResolve: true, pathNot: '^(node:)?sqlite$' } },
+  { name: 'resolvable', severity: 'error', from: {}, to: { couldNotResolve: true } },
   {
     name: 'pure-documents',
     comment: 'only the modules of documents import Yjs',

@@ -18,7 +18,6 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/cli/redis-servers.test', // redis-server, valkey-server, openssl
     'test/cli/set-up.test', // script, openssl
     'test/cli/shutdown.test', // script
-    'test/examples/sqlite-copy.test', // Node.js with SQLite
     'test/examples/kamailio.test', // kamailio, sipp
     'test/examples/redis-clients.test', // Redis clients in other languages
     'test/linux/', // /proc, /dev, further loopback addresses
@@ -38,7 +37,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/objects/backing.test', // minio
     'test/objects/open-outcomes.test', // minio
     'test/objects/write-order.test', // minio
-    'test/package/peers.test', // the registry of npm, Node.js 24
+    'test/package/peers.test', // the registry of npm
     'test/interfaces.test', // redis-cli
   ],
   /** Campaigns in virtual time. They can run at any speed, and so in the pauses of other suites. */
@@ -93,6 +92,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/node/storage/export.test',
     'test/node/storage/kill.test',
     'test/node/storage/outage.test',
+    'test/examples/sqlite-copy.test',
     'test/guide.test',
     'test/objects/objects.test',
     'test/objects/folder-check.test',
@@ -172,23 +172,6 @@ export const CORE: readonly string[] = [
   'test/sync/membership/',
   'test/sync/replicat',
   'test/sync/wire/',
-];
-
-/** The part of `npm test` that depends on the version of Node.js: V8, loaders, sockets and compression. */
-export const RUNTIME: readonly string[] = [
-  'test/base/',
-  'test/cli/turbofan',
-  'test/cli/young-generation',
-  'test/client/records',
-  'test/client/tcp',
-  'test/node/cluster/peers/deflate',
-  'test/node/frontends/frontends',
-  'test/node/http/listener',
-  'test/node/http/server',
-  'test/node/memory/process-memory',
-  'test/node/runtime/fake-timers',
-  'test/node/runtime/private-apis',
-  'test/package/bundle',
 ];
 
 export function suiteOf(path: string): string {

@@ -15,9 +15,9 @@ concurrency:
 jobs:
   ci:
     runs-on: ubuntu-24.04
-    # .ci/run installs Debian's packages as root, and needs Node.js 20, the oldest that Merganser supports.
+    # .ci/run installs Debian's packages as root.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       # Tests end process trees, so something must reap the orphans.
       options: --init
     timeout-minutes: 180

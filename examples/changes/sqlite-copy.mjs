@@ -1,5 +1,5 @@
 // Keeps a SQLite table equal to the keys with a prefix, however often this program or the node is killed.
-// Needs Node.js 22.13 or newer: node sqlite-copy.mjs ws://127.0.0.1:7400 invoices: copy.sqlite
+// Usage: node sqlite-copy.mjs ws://127.0.0.1:7400 invoices: copy.sqlite
 import { DatabaseSync } from 'node:sqlite';
 import { createClient } from 'merganser/client';
 

@@ -9,7 +9,6 @@
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import { HAS_ZSTD } from '../../src/node/cluster/peers/codecs.js';
 import { Reader, Writer } from '../../src/base/bytes.js';
 import { isErrorCode } from '../../src/base/error.js';
 import { joinDotsInto } from '../../src/crdt/merge/chain.js';
@@ -297,7 +296,7 @@ function firstFailure(): string | undefined {
 describe('a recorded stream of messages', () => {
   it('contains every kind of message', () => {
     const kinds = new Set(EVERYTHING.map((bytes) => bytes[0]));
-    expect(kinds.delete(wire.ZSTD)).toBe(HAS_ZSTD);
+    expect(kinds.delete(wire.ZSTD)).toBe(true);
     expect([...kinds].sort((a = 0, b = 0) => a - b)).toEqual(Array.from({ length: 17 }, (_, i) => i + 1));
   });
 

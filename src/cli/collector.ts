@@ -19,8 +19,6 @@ const CHECK_MS = 1_000;
 
 /** Releases the garbage of loading the program, which an idle server would keep. A heap with data would take too long. */
 export function compactHeapAfterStart(): void {
-  // Older versions of V8 lack this flavour.
-  if (Number.parseInt(process.versions.node, 10) < 24) return;
   if (getHeapStatistics().used_heap_size < SMALL_HEAP_BYTES / 2) exposeGc()({ type: 'major', flavor: 'last-resort' });
 }
 

@@ -8,17 +8,16 @@
 import { setFlagsFromString } from 'node:v8';
 
 const PROGRAM: string = '../bundle/cli.cjs';
-const MIN_VERSION = [20, 19] as const;
-const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
+const MIN_VERSION = 26;
 
-if (major > MIN_VERSION[0] || (major === MIN_VERSION[0] && minor >= MIN_VERSION[1])) {
+if (Number.parseInt(process.versions.node, 10) >= MIN_VERSION) {
   // Loading alone would enlarge the young generation, and start TurboFan. young-generation.ts and turbofan.ts take over.
-  if (process.argv[2] === 'start' && major >= 24) {
+  if (process.argv[2] === 'start') {
     setFlagsFromString('--semi-space-growth-factor=1');
     if (Reflect.get(process.config.variables, 'v8_enable_maglev') === 1) setFlagsFromString('--turbo-filter=~');
   }
   void import(PROGRAM);
 } else {
-  process.stderr.write(`merganser needs Node.js ${MIN_VERSION.join('.')} or newer; this is ${process.version}\n`);
+  process.stderr.write(`merganser needs Node.js ${MIN_VERSION} or newer; this is ${process.version}\n`);
   process.exitCode = 1;
 }

@@ -13,8 +13,7 @@ const BUSY = 0.6;
 const CHECK_MS = 100;
 /** A lighter load earns one such interval for this much work, so its code is compiled little by little, hottest first. */
 const EARNED_AFTER_MS = 5000;
-const HAS_MAGLEV =
-  Number.parseInt(process.versions.node, 10) >= 24 && Reflect.get(process.config.variables, 'v8_enable_maglev') === 1;
+const HAS_MAGLEV = Reflect.get(process.config.variables, 'v8_enable_maglev') === 1;
 
 let isPermitted: boolean | undefined;
 

@@ -9,8 +9,7 @@ import { getPriority, setPriority } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 
 const THREADS = '/proc/self/task';
-/** Node.js 26 puts `node-` before it. */
-const NAME = 'V8Worker';
+const NAME = 'node-V8Worker';
 const NICER_BY = 10;
 const NICEST = 19;
 const LARGE_HEAP_BYTES = 56 << 20;
@@ -24,7 +23,7 @@ export function restrainThreadsOfLargeHeap(): void {
   }, CHECK_MS).unref();
 }
 
-/** Only Linux has priorities per thread, and only newer versions of Node.js name these threads. */
+/** Only Linux has priorities per thread. */
 function lowerPriority(): void {
   try {
     const priority = Math.min(NICEST, getPriority() + NICER_BY);

@@ -1,5 +1,5 @@
 /**
- * Keeps V8's young generation small in a server. Node.js 24 lets it grow to 128 MB, which stay resident. Its rare
+ * Keeps V8's young generation small in a server. V8 lets it grow to 64 MB, which stay resident. Its rare
  * collections then take long, and the buffers that wait for them trigger full collections.
  *
  * A running process cannot set `--max-semi-space-size`, but V8 reads the factor of growth each time.
@@ -17,8 +17,7 @@ const [NO_GROWTH, USUAL_GROWTH] = [1, 2];
 let growth: number | undefined;
 
 export function limitYoungGeneration(): void {
-  // Earlier versions stop at 32 MB by themselves.
-  if (hasSemiSpaceFlag() || Number.parseInt(process.versions.node, 10) < 24) return releaseYoungGeneration();
+  if (hasSemiSpaceFlag()) return releaseYoungGeneration();
   // So small a collection is over before the helper threads get a core.
   setFlagsFromString('--no-parallel-scavenge');
   let collectedAt = Number.NEGATIVE_INFINITY;

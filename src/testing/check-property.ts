@@ -130,7 +130,7 @@ function loadFastCheck(): Promise<typeof FastCheck> {
   return import('fast-check').catch((error: unknown) => {
     const message = /MODULE_NOT_FOUND/.test(String((error as { code?: string }).code))
       ? 'checkProperty needs fast-check: run npm install --save-dev fast-check'
-      : `fast-check cannot be loaded (${String(error).split('\n')[0]}). Its version 5 needs Node.js 22.12 and a test runner that loads ES modules: run npm install --save-dev fast-check@4`;
+      : `fast-check cannot be loaded (${String(error).split('\n')[0]}). Its version 5 needs a test runner that loads ES modules: run npm install --save-dev fast-check@4`;
     throw new MerganserError('BAD_CONFIG', message);
   });
 }

@@ -136,13 +136,13 @@ describe('merganser start', () => {
   });
 
   it('refuses a Node.js that is too old with one sentence', async () => {
-    const old = 'data:text/javascript,Object.defineProperty(process.versions, "node", { value: "18.20.8" })';
+    const old = 'data:text/javascript,Object.defineProperty(process.versions, "node", { value: "24.16.0" })';
     const entry = fileURLToPath(new URL('../../dist/cli/merganser.js', import.meta.url));
     const child = spawn(process.execPath, ['--import', old, entry, 'start']);
     let message = '';
     child.stderr.setEncoding('utf8').on('data', (text: string) => (message += text));
     const [status] = (await once(child, 'close')) as [number];
-    expect([status, message]).toEqual([1, expect.stringMatching(/^merganser needs Node.js 20.19 or newer; .*\n$/)]);
+    expect([status, message]).toEqual([1, expect.stringMatching(/^merganser needs Node.js 26 or newer; .*\n$/)]);
   });
 });
 

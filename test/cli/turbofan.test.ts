@@ -19,6 +19,6 @@ it.each([
 ])('a server with Maglev uses TurboFan only once it %s, and keeps that code', (_, load) => {
   const loads = JSON.stringify([{ utilization: 0.1, active: 10 }, load, { ...load, utilization: 0 }]);
   const flags = ['--allow-natives-syntax', '--no-concurrent-recompilation', '--input-type=module'];
-  const hasMaglev = Number.parseInt(process.versions.node, 10) >= 24 && process.config.variables.v8_enable_maglev === 1;
+  const hasMaglev = process.config.variables.v8_enable_maglev === 1;
   expect(String(execFileSync(process.execPath, [...flags, '-e', PROGRAM, loads]))).toBe(`${!hasMaglev},true,true\n`);
 });

@@ -19,6 +19,6 @@ const peakMb = (...flags) => Number(execFileSync(process.execPath, [...flags, '-
 
 it('the young generation of a server stays small, unless the operator has sized it', () => {
   // The space can exceed its capacity by a few pages, so the bound is the next doubling.
-  expect(peakMb()).toBeLessThan(Number.parseInt(process.versions.node, 10) < 24 ? 64 : 16);
+  expect(peakMb()).toBeLessThan(16);
   expect(peakMb('--max-semi-space-size=16')).toBeGreaterThanOrEqual(16);
 });

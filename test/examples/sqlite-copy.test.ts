@@ -7,7 +7,6 @@ import { RegionProcess } from '../processes/region-process.js';
 import { root } from '../example-code.js';
 import { aClient, aFolder, atTheEnd } from '../node/nodes.js';
 
-const NODE = process.env.NODE_24 ?? process.execPath;
 const READ = `
   const sql = new (require('node:sqlite').DatabaseSync)(process.argv[1]);
   console.log(JSON.stringify(sql.prepare('SELECT key, value FROM keys').all().map(({ key, value }) => [key, JSON.parse(value)])));`;
@@ -29,9 +28,13 @@ it('the SQLite example stays equal to the store through kills of the consumer an
   await node.start();
   const db = await aClient(node.url, { durable: 'disk' });
   const start = () =>
-    spawn(NODE, ['--no-warnings', join(root, 'examples/changes/sqlite-copy.mjs'), node.url, 'invoices:', file], {
-      stdio: 'inherit',
-    });
+    spawn(
+      process.execPath,
+      ['--no-warnings', join(root, 'examples/changes/sqlite-copy.mjs'), node.url, 'invoices:', file],
+      {
+        stdio: 'inherit',
+      },
+    );
   let consumer = start();
   atTheEnd(() => void consumer.kill('SIGKILL'));
   const truth = new Map();
@@ -46,7 +49,9 @@ it('the SQLite example stays equal to the store through kills of the consumer an
   const expectEqual = () =>
     vi.waitFor(() =>
       expect(
-        new Map(JSON.parse(execFileSync(NODE, ['--no-warnings', '-e', READ, file], { stdio: 'pipe' }).toString())),
+        new Map(
+          JSON.parse(execFileSync(process.execPath, ['--no-warnings', '-e', READ, file], { stdio: 'pipe' }).toString()),
+        ),
       ).toEqual(truth),
     );
   await write(1);

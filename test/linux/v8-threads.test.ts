@@ -19,8 +19,7 @@ it("a server leaves V8's threads their priority until its heap is large", async 
   expect(lowered()).toEqual([]);
 
   const ofV8 = threads.filter((id) => readFileSync(`/proc/${node.pid}/task/${id}/comm`, 'utf8').includes('V8Worker'));
-  // Node.js 20 does not name its threads.
-  expect(ofV8.length > 0 || Number.parseInt(process.versions.node, 10) < 24).toBe(true);
+  expect(ofV8.length).toBeGreaterThan(0);
   const db = await connect(`ws://127.0.0.1:${options.port}`, { timeout: 120_000, connectTimeout: 60_000 });
   atTheEnd(() => db.close());
   for (let keys = 0; keys < 200_000 && lowered().length < ofV8.length; keys += 2000)

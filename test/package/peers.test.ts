@@ -8,7 +8,6 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import manifest from '../../package.json' with { type: 'json' };
 import { root } from '../example-code.js';
 
-const NODE = process.env['NODE_24'] ?? process.execPath;
 const peers = mkdtempSync(join(realpathSync(tmpdir()), 'merganser-peers-'));
 /** Lies below the peers, because npm would remove a package that it has not installed. */
 const project = join(peers, 'project');
@@ -31,7 +30,7 @@ function install(...names: string[]): Promise<string> {
 
 function runModule(source: string): Promise<string> {
   writeFileSync(join(project, 'main.mts'), source);
-  return run(project, NODE, 'main.mts');
+  return run(project, process.execPath, 'main.mts');
 }
 
 beforeAll(async () => {
@@ -55,9 +54,11 @@ it('each peer dependency has a test here', () => {
   expect(Object.keys(manifest.peerDependencies)).toEqual(['fast-check', 'lmdb', 'react']);
 });
 
-it.each(['3', 'latest'])('checkProperty shrinks an input of fast-check@%s, and knows its type', async (version) => {
-  await install(`fast-check@${version}`);
-  const output = await runModule(`
+it.each(['3', '4', 'latest'])(
+  'checkProperty shrinks an input of fast-check@%s, and knows its type',
+  async (version) => {
+    await install(`fast-check@${version}`);
+    const output = await runModule(`
     import * as fc from 'fast-check';
     import { checkProperty } from 'merganser/testing';
     await checkProperty({
@@ -71,12 +72,13 @@ it.each(['3', 'latest'])('checkProperty shrinks an input of fast-check@%s, and k
       },
       invariant: async ({ db }) => (await db.counter('billed').value()) < 3,
     }).catch(({ message }) => console.log(message));`);
-  expect(output).toContain('1. us: bill(3)\nrepeat it with { seed: 1 }');
-  const flags = ['--strict', '--noEmit', '--skipLibCheck', '--module', 'nodenext', '--types', 'node'];
-  expect(await run(project, NODE, join(root, 'node_modules/@typescript/native/bin/tsc'), ...flags, 'main.mts')).toBe(
-    '',
-  );
-});
+    expect(output).toContain('1. us: bill(3)\nrepeat it with { seed: 1 }');
+    const flags = ['--strict', '--noEmit', '--skipLibCheck', '--module', 'nodenext', '--types', 'node'];
+    expect(
+      await run(project, process.execPath, join(root, 'node_modules/@typescript/native/bin/tsc'), ...flags, 'main.mts'),
+    ).toBe('');
+  },
+);
 
 it('the hooks render with the newest React', async () => {
   const output = await runModule(`

@@ -54,7 +54,7 @@ export function planThreads({ node, threads = 1 }: Settings): ThreadPlan | undef
   return { count, retiring };
 }
 
-/** The cores of the machine, or the CPU quota of the container, which Node.js 20 does not consider. */
+/** The cores of the machine, or the CPU quota of the container or of a group above it. */
 export function usableCores(cgroup?: string): number {
   return Math.min(Math.ceil(new ControlGroups(cgroup).cpuQuota()), availableParallelism());
 }

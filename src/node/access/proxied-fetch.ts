@@ -1,4 +1,4 @@
-/** Fetches a JWK Set through an HTTPS proxy, which the `fetch` of Node.js 20 cannot. */
+/** Fetches a JWK Set through an HTTPS proxy. The global `fetch` takes a proxy only for the whole process. */
 import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { text } from 'node:stream/consumers';

@@ -4,7 +4,7 @@
  *
  * V8 reports only the sum of the old and the young generation. The young one consists of three semi-spaces, whose size
  * is a power of two that depends on the machine and on the version. With `--max-old-space-size=128` on a large machine,
- * the sum is 176 MB in Node.js 20 and 22, 320 MB in Node.js 24, and 224 MB in Node.js 26.
+ * the sum is 224 MB in Node.js 26.
  */
 import { getHeapStatistics } from 'node:v8';
 import { resourceLimits } from 'node:worker_threads';
@@ -14,9 +14,9 @@ const MB = 2 ** 20;
 const SEMI_SPACES = 3;
 /** The default sizes of the old generation on large machines. */
 const DEFAULT_OLD_MB = [4096, 2048];
-/** The semi-space of Node.js 20 on a large machine. */
+/** The largest semi-space that memory budgets count. */
 const USUAL_SEMI_SPACE_MB = 16;
-/** The largest semi-space that Node.js 20 to 26 choose by themselves. */
+/** The largest semi-space that versions of V8 have chosen by themselves. */
 const MAX_SEMI_SPACE_MB = 64;
 /** The largest share of the machine's memory for a semi-space, before its size is rounded up to a power of two. */
 const MAX_SEMI_SPACE_SHARE = 1 / 64;

@@ -1,5 +1,5 @@
 /**
- * Node.js allocates small buffers as views of a shared pool: 8 KiB in Node.js 20, 64 KiB in Node.js 26. Retaining one
+ * Node.js allocates small buffers as views of a shared pool of 64 KiB. Retaining one
  * such buffer keeps the whole pool in memory, which can be a thousand times the size that a memory budget counts.
  */
 

@@ -32,6 +32,6 @@ export function isOutOfRoom(error: unknown): boolean {
 
 export function isOverQuota(error: unknown): boolean {
   const { code, errno } = error as NodeJS.ErrnoException;
-  // Node.js 20 and 24 have no name for this number.
+  // Node.js has no name for this number.
   return code === 'EDQUOT' || errno === -constants.errno.EDQUOT;
 }

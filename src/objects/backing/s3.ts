@@ -205,8 +205,6 @@ export class S3Backing implements BackingStore {
       this.#endpoint ?? `https://${bucket}.s3.${region ?? process.env['AWS_REGION'] ?? 'us-east-1'}.amazonaws.com`;
     // The SDK ignores HTTPS_PROXY and NO_PROXY.
     const proxy = proxyFor(url);
-    // Silence the SDK's warning that it will drop this version of Node.js. The SDK is pinned, so users are unaffected.
-    process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
     // Use agents without a connection limit. With the SDK's limit of 50, fifty slow readers would block all requests.
     const agentOptions = { ...DIAL_OPTIONS, keepAlive: true };
     const connections = {

@@ -183,7 +183,7 @@ class Fetch {
   async #receive(): Promise<boolean> {
     const attempt = new AbortController();
     const { signal } = this.#failure;
-    // Forward the abort by hand, because Node.js 20 leaks a signal of `AbortSignal.any` that has a listener.
+    // Forward the abort by hand, so that the listener ends with the attempt.
     const removeAbortListener = onAbort(signal, () => attempt.abort());
     try {
       const body = await this.#source(this.#position, attempt.signal);

@@ -15,7 +15,7 @@
 import { setImmediate } from '../../runtime/real-time.js';
 import { MerganserError } from '../../../base/error.js';
 import type { Compression, Packer } from '../../../sync/wire/compressed-message.js';
-import { DEFLATE, HAS_ZSTD, ZSTANDARD } from './codecs.js';
+import { DEFLATE, ZSTANDARD } from './codecs.js';
 
 /** Shorter messages are sent uncompressed. */
 const MIN_MESSAGE_BYTES = 512;
@@ -33,7 +33,7 @@ const MIN_CHUNK = 64;
 const MAX_CHUNK = 8 << 10;
 
 export class Deflation implements Compression {
-  readonly hasZstd: boolean = HAS_ZSTD;
+  readonly hasZstd: boolean = true;
   readonly #compressesOutgoing: boolean;
   /** The number of bytes that were compressed in this turn. */
   #spentBytes = 0;
