@@ -5,7 +5,7 @@
  * built once into `.cache/previous`. Tests read it from `PREVIOUS`; the default is the latest release.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Release } from '../src/testing/simulator/release.js';
@@ -49,11 +49,13 @@ function commitOf(release: string): string {
 
 /** Builds the server, the SDK and the simulator. The types were checked before the release. */
 function compile(cwd: string): void {
-  const npm = (...words: string[]): void => void execFileSync('npm', words, { cwd, stdio: 'inherit' });
-  const { dependencies } = JSON.parse(readFileSync(join(cwd, 'package.json'), 'utf8')) as { dependencies: object };
-  const areInstalled = Object.keys(dependencies).every((name) => existsSync(join('node_modules', name)));
-  if (areInstalled) symlinkSync(resolve('node_modules'), join(cwd, 'node_modules'));
-  else npm('ci', '--no-audit', '--no-fund');
+  const env = {
+    ...process.env,
+    NODE_EXTRA_CA_CERTS: process.env['REGISTRY_CA_CERTS'] ?? process.env['NODE_EXTRA_CA_CERTS'],
+  };
+  const npm = (...words: string[]): void => void execFileSync('npm', words, { cwd, env, stdio: 'inherit' });
+  // A release runs with its own versions of the libraries.
+  npm('ci', '--ignore-scripts', '--no-audit', '--no-fund');
   npm('exec', '--no', '--', 'tsc', '-b', '--noCheck', 'src/cli', 'src/react', 'src/testing');
   npm('exec', '--no', '--', 'vite', 'build', '--config', 'scripts/bundle.config.ts');
 }
