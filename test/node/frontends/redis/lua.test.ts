@@ -55,6 +55,23 @@ it.each([
   expect(() => withinLimit(lua, () => lua.call(1, 1))).toThrow(ScriptTimeout);
 });
 
+it('a few long copies of memory are interrupted', async () => {
+  const lua = await aLua();
+  const script = 'local text = ("1"):rep(1e6); return function() for i = 1, 80 do local _ = text:sub(i) end end';
+  lua.compile(Buffer.from(script), 'test');
+  lua.call(1, 1);
+  expect(() => withinLimit(lua, () => lua.call(0, 0))).toThrow(ScriptTimeout);
+});
+
+it('os.clock counts seconds, also after an hour', async () => {
+  const lua = await aLua();
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(3_600_500);
+  onTestFinished(() => clock.mockRestore());
+  lua.compile(Buffer.from('return os.clock()'), 'test');
+  lua.call(1, 1);
+  expect(lua.stack.number(-1)).toBe(3600.5);
+});
+
 it.each([
   'local _ = text < other',
   'local _ = text + 1',

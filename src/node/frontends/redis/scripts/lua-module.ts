@@ -65,8 +65,8 @@ interface Exports extends LuaFunctions {
   readonly __indirect_function_table: FunctionTable;
   __wasm_call_ctors(): void;
   emscripten_stack_init(): void;
-  stackSave(): number;
-  stackRestore(pointer: number): void;
+  emscripten_stack_get_current(): number;
+  _emscripten_stack_restore(pointer: number): void;
   setThrew(isThrown: number, value: number): void;
 }
 
@@ -100,8 +100,6 @@ declare const WebAssembly: {
 };
 
 const PAGE_BYTES = 64 << 10;
-/** "memcpy" runs in JavaScript, where loops are not metered. So the time is checked before each longer copy. */
-const UNCHECKED_COPY_BYTES = 16 << 10;
 /** Thrown when Lua calls `longjmp`, with which C code leaves several functions at once. */
 const JUMP = withoutStack(new Error('longjmp'));
 
@@ -164,11 +162,6 @@ export class LuaInstance {
         checkTime();
         return Date.now();
       },
-      _emscripten_get_now_is_monotonic: () => 0,
-      emscripten_memcpy_js: (to: number, from: number, count: number) => {
-        if (count > UNCHECKED_COPY_BYTES) checkTime();
-        this.#bytes.copyWithin(to, from, from + count);
-      },
       emscripten_resize_heap: (bytes: number) => this.#grow(bytes >>> 0),
       // Emscripten routes a call through this import if it may end in `longjmp`. "vii" means void (int, int).
       invoke_vii: (index: number, first: number, second: number) => this.#catchJump(index, first, second),
@@ -207,14 +200,14 @@ export class LuaInstance {
    */
   #catchJump(index: number, first: number, second: number): void {
     const exports = this.#exports;
-    const stack = exports.stackSave();
+    const stack = exports.emscripten_stack_get_current();
     let callee = this.#callees.get(index);
     if (callee === undefined) this.#callees.set(index, (callee = exports.__indirect_function_table.get(index)));
     try {
       callee(first, second);
     } catch (error) {
       if (error !== JUMP) throw error;
-      exports.stackRestore(stack);
+      exports._emscripten_stack_restore(stack);
       exports.setThrew(1, 0);
     }
   }

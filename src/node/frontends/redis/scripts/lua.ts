@@ -28,6 +28,12 @@ export class ScriptTimeout extends Error {}
 /** The functions of the node, by the name of their library. */
 export type HostLibraries = Readonly<Record<string, Readonly<Record<string, LuaFunction>>>>;
 
+/** `os.clock`, in seconds. The clock of the C library overflows after 35 minutes. */
+function clock(stack: LuaStack): number {
+  stack.pushNumber(performance.now() / 1000);
+  return 1;
+}
+
 export class Lua {
   readonly stack: LuaStack;
   /** The most memory that scripts can use. */
@@ -65,7 +71,7 @@ export class Lua {
     this.#state = lua.lua_newstate(allocate, 0);
     this.stack = new LuaStack(instance, this.#state, this.#scratch, this);
     lua.luaL_openlibs(this.#state);
-    this.#runPrelude(libraries);
+    this.#runPrelude({ ...libraries, os: { clock } });
   }
 
   /** Calls the prelude with a table of the host functions, and `cjson.null`. Its result stays on the stack. */

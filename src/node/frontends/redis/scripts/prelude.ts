@@ -104,7 +104,7 @@ local libraries = {
   redis = redis,
   cjson = host.cjson, cmsgpack = host.cmsgpack, struct = host.struct, bit = host.bit,
   string = string, table = table, math = math, coroutine = coroutine,
-  os = { clock = os.clock },
+  os = host.os,
   _VERSION = _VERSION,
 }
 -- Scripts for Valkey use this name.
