@@ -4,6 +4,7 @@ import { parseCellRef, readXlsx, type Sheet } from 'hucre/xlsx';
 import { describeValue } from '../../../base/argument.js';
 import { MerganserError } from '../../../base/error.js';
 import { type Parts, ROOT_RELATIONSHIPS, unpackParts, withPlainTargets } from './archive-parts.js';
+import { isError } from './sheet-gaps.js';
 import { elapsedStylesIn, isMarked, LIBRARY_DAY_ZERO, markTimes, timeOf } from './sheet-times.js';
 
 export interface Workbook {
@@ -57,8 +58,8 @@ async function parse({ files, workbook }: Parts, dayZero: number): Promise<Sheet
   const { sheets } = await readXlsx(archive, { dateSystem: '1904' });
   for (const { cells = [], rows } of sheets) {
     // The error of a formula is no value.
-    for (const [address, { type }] of cells) {
-      const [row = 0, column = 0] = type === 'error' ? address.split(',').map(Number) : [-1];
+    for (const [address, cell] of cells) {
+      const [row = 0, column = 0] = isError(cell) ? address.split(',').map(Number) : [-1];
       rows[row]?.fill(null, column, column + 1);
     }
     for (const row of rows) for (const [x, cell] of row.entries()) if (isMarked(cell)) row[x] = timeOf(cell, dayZero);
