@@ -99,7 +99,11 @@ describe('a count', () => {
     for (let i = 0; i < 12_000; i++) calls.set(`${i}`, { state: i < 11_990 ? 'done' : 'up' });
     const watch = await fetch(`${urlOf(node).replace('ws', 'http')}/v1/collections/calls?count&state:ne=done&watch`);
     const events = watch.body.pipeThrough(new TextDecoderStream()).getReader();
-    const next = async () => /^data: (.*)/m.exec((await events.read()).value)?.[1] ?? next();
+    const next = async () => {
+      let text = '';
+      while (!/^data: .*\n/m.test(text)) text += (await events.read()).value;
+      return /^data: (.*)/m.exec(text)[1];
+    };
     expect(await next()).toBe('10');
     calls.update('11995', { state: 'done' });
     expect(await next()).toBe('9');

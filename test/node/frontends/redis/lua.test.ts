@@ -57,7 +57,7 @@ it.each([
 
 it('a few long copies of memory are interrupted', async () => {
   const lua = await aLua();
-  const script = 'local text = ("1"):rep(1e6); return function() for i = 1, 80 do local _ = text:sub(i) end end';
+  const script = 'local text = ("1"):rep(1e6); return function() for i = 2, 200 do local _ = text:sub(i) end end';
   lua.compile(Buffer.from(script), 'test');
   lua.call(1, 1);
   expect(() => withinLimit(lua, () => lua.call(0, 0))).toThrow(ScriptTimeout);
