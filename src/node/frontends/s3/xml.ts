@@ -63,6 +63,7 @@ export class XmlReader {
    */
   readonly #open: Content[] = [''];
   #isMalformed = false;
+  #hasBegun = false;
 
   constructor() {
     const open = this.#open;
@@ -91,7 +92,10 @@ export class XmlReader {
 
   /** Reads the next part. */
   write(text: string): void {
-    this.#parse(() => this.#parser.write(text));
+    // The parser refuses white space before the declaration, which a template easily leaves there.
+    const part = this.#hasBegun ? text : text.trimStart();
+    this.#hasBegun ||= part !== '';
+    this.#parse(() => this.#parser.write(part));
   }
 
   /** Returns the content of the root element; undefined if the text was no document with this root. */

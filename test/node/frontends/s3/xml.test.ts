@@ -16,6 +16,11 @@ it('a document is read in parts of any length', () => {
     expect(read('Delete', ...parts)).toEqual(content);
 });
 
+it('white space may precede the declaration', () => {
+  const parts = ['\n', '  <?xml version="1.0"?><Delete><Key>', ' a</Key></Delete>'];
+  expect(read('Delete', ...parts)).toEqual({ Key: ' a' });
+});
+
 it.each([
   ['is empty', ''],
   ['has another root', '<Remove><Key>a</Key></Remove>'],
