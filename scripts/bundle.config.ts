@@ -9,6 +9,7 @@
  *
  * The library for certificates becomes a part of the files: it consists of a hundred ES modules, which `require` loads slowly and Jest not at
  * all. So does the builder of XML, with its dependencies: its CommonJS form has another default export than its ES module.
+ * And so do the libraries of a node that exist only as ES modules.
  */
 import { win32 } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -18,7 +19,7 @@ import { chunksOf } from './chunks.js';
 
 const FOLDER = 'dist/bundle';
 const INCLUDED =
-  /^(?:#call-centre\/|@peculiar\/|@noble\/|asn1js|hucre|fast-xml-builder|path-expression-matcher|xml-naming)/;
+  /^(?:#call-centre\/|@peculiar\/|@noble\/|asn1js|hucre|fast-xml-builder|path-expression-matcher|xml-naming|@hono\/|hono|jose|https-proxy-agent|agent-base|proxy-agent-negotiate|debug$|ms$)/;
 
 /** Maps the name of each CommonJS file to the ES module of the same package entry. */
 const entries = Object.fromEntries(

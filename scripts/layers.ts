@@ -174,7 +174,7 @@ const forbidden: IForbiddenRuleType[] = [
       dependencyTypes: ['npm-dev', 'npm-no-pkg', 'npm-unknown'],
       dependencyTypesNot: ['type-only', 'npm-peer'],
       // The bundle includes these (bundle.config.ts).
-      pathNot: 'node_modules/(@peculiar|@noble|hucre|fast-xml-builder)/',
+      pathNot: 'node_modules/(@peculiar|@noble|hucre|fast-xml-builder|@hono|hono|jose|https-proxy-agent)/',
     },
   },
   {

@@ -187,6 +187,7 @@ describe('the package runs', () => {
       node.store.doc('notes').transact((doc) => doc.getArray('pages').push([new Y.Text('Hello')]));
       const { status } = await fetch(node.url);
       const seen = [node.store.counter('calls').value(), await db.register('last').get(), await db.doc('notes').json(), status];
+      seen.push((await fetch(new URL('/status', node.url))).status);
       await db.close();
       await node.close();
       return JSON.stringify(seen);
@@ -196,7 +197,7 @@ describe('the package runs', () => {
   const REQUIRES = `const { createNode } = require('merganser'); const { connect } = require('merganser/client');
     require('merganser/types'); require('merganser/testing'); const Y = require('yjs');`;
   const PRINT = 'count().then(console.log);';
-  const SEEN = '[2,{"from":"+3612345678","legs":[{"seconds":3}]},{"pages":["Hello"]},200]';
+  const SEEN = '[2,{"from":"+3612345678","legs":[{"seconds":3}]},{"pages":["Hello"]},200,200]';
   const TEST = `test('counts', async () => expect(await count()).toBe(${JSON.stringify(SEEN)}));`;
 
   function write(file: string, ...parts: readonly string[]): string {
