@@ -29,9 +29,9 @@ it.each([
   expect(proxyFor('https://sso.test/')).toBe(proxy);
 });
 
-it('uses the proxy of npm only without HTTPS_PROXY', () => {
+it('ignores the proxy that npm passes on to its scripts', () => {
   vi.stubEnv('npm_config_https_proxy', 'http://npm.test:3128');
-  expect(proxyFor('https://sso.test/')).toBe('http://npm.test:3128');
+  expect(proxyFor('https://sso.test/')).toBeUndefined();
   vi.stubEnv('HTTPS_PROXY', 'proxy.test:3128');
   expect(proxyFor('https://sso.test/')).toBe('http://proxy.test:3128');
 });

@@ -70,7 +70,7 @@ function systemCallsOf(simulated: () => Machine) {
     },
     writeFile: (path: string, data: Uint8Array | string) => void write(writable(true).open(path, 'w'), data),
     stat: (path: string) => statOf(files().get(path)),
-    statfs: () => ({ bsize: 4096, blocks: 1e9, bfree: 1e9, bavail: 1e9 }),
+    statfs: () => ({ bsize: 4096, frsize: 4096, blocks: 1e9, bfree: 1e9, bavail: 1e9 }),
     rename: (from: string, to: string) => writable().rename(from, to),
     rm: (path: string, options?: { force?: boolean }) => {
       if (options?.force !== true) files().get(path);

@@ -4,6 +4,7 @@ import { createServer, type RequestListener } from 'node:http';
 import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { createAdapter } from '@socket.io/redis-adapter';
+import { RedisStore } from 'connect-redis';
 import { Redis } from 'ioredis';
 import { RateLimiterRedis } from 'rate-limiter-flexible';
 import { createClient } from 'redis';
@@ -30,7 +31,6 @@ const Redlock = require('redlock') as new (
   options: { readonly retryCount: number },
 ) => { lock(name: string, ms: number): Promise<Lock> };
 const session = require('express-session') as (options: object) => Middleware;
-const { RedisStore } = require('connect-redis') as { readonly RedisStore: new (options: object) => object };
 
 let regions: TwoRegions;
 
