@@ -53,7 +53,7 @@ export default defineConfig({
     outDir: '../../dist/console',
     emptyOutDir: true,
     // In kB. The pages are one file, so that all of them open while the node is away.
-    chunkSizeWarningLimit: 600,
+    chunkSizeWarningLimit: 700,
     license: { fileName: 'licenses.md' },
     rolldownOptions: { checks: { pluginTimings: false } },
   },
