@@ -22,6 +22,7 @@ import type { Duplex } from 'node:stream';
 import { MerganserError } from '../../base/error.js';
 import { type ListenAddress, urlHost } from '../runtime/config.js';
 import { OpenFiles } from '../runtime/open-files.js';
+import { setImmediate } from '../runtime/real-time.js';
 import { isPublicRequest, operatorRefusal } from '../http/endpoint-access.js';
 import { AdminRequests } from '../frontends/admin/admin-requests.js';
 import type { HttpSource } from '../frontends/admin/routes.js';
@@ -357,6 +358,8 @@ export class Listener {
     this.#newConnections.destroy();
     // Short answers are batched until the end of the event loop's round. Flush them before their sockets are destroyed.
     sendHeldAnswers();
+    // An answer whose result is known, such as that of `leave`, takes some ticks to reach its socket.
+    await new Promise((resolve) => setImmediate(resolve));
     this.#server.closeAllConnections();
     for (const socket of this.#upgraded) socket.destroy();
     await this.#closed;
