@@ -11,8 +11,8 @@ async function consumersAt(url) {
   const [db, redis] = [await aClient(url.replace(/^http/, 'ws')), await RawClient.open(url)];
   const send = {
     sdk: (key, n) => db.counter(key).increment(n, { id: 'call' }),
-    async http(key, n) {
-      const request = { method: 'POST', headers: { 'idempotency-key': 'call' }, body: `{"increment":${n}}` };
+    async http(key, n, scope = {}) {
+      const request = { method: 'POST', headers: { 'idempotency-key': 'call', ...scope }, body: `{"increment":${n}}` };
       const response = await fetch(`${url.replace(/^ws/, 'http')}/v1/counters/${key}`, request);
       await response.text();
       return response.status;
@@ -64,7 +64,9 @@ it('in each pair of releases and interfaces, also while the regions are cut apar
   expect(retries).toEqual([204, 204, 204, 204]);
   await old.send.http('refunded', -3);
   await present.send.http('refunded', 8);
-  keys.push('refunded');
+  const scope = { 'idempotency-key': 'scoped call', 'idempotency-scope': 'top-up' };
+  for (const { send } of [old, present]) await send.http('scoped', 5, scope);
+  keys.push('refunded', 'scoped');
   link.heal();
   await expect.poll(() => old.db.counter('refunded').value()).toBe(5);
   const wrong = async ({ db }) => {
@@ -72,4 +74,8 @@ it('in each pair of releases and interfaces, also while the regions are cut apar
     return keys.filter((_, i) => values[i] !== 5);
   };
   await expect.poll(() => Promise.all([old, present].map(wrong))).toEqual([[], []]);
+  // The receipt of that release still decides, although this one has stored a duplicate.
+  expect([await present.send.http('scoped', 5, scope), await present.send.http('scoped', 6, scope)]).toEqual([
+    204, 422,
+  ]);
 });

@@ -47,7 +47,8 @@ export class Naming {
     const { owner, id, scope, sha256 } = name;
     const scoped = scope === undefined ? undefined : hashOfScope(owner, id, scope, sha256);
     if (scoped !== undefined && records.knows(scoped)) {
-      if (name.request !== undefined && !records.hasSignatureOf(hashOfId(name))) this.#former.checkRequest(name);
+      if (name.request !== undefined && !records.hasSignatureOf(hashOfId(name), scoped))
+        this.#former.checkRequest(name);
       return scoped;
     }
     const signature = signatureOf(name, content);
