@@ -8,7 +8,7 @@ vi.mock('node:fs/promises', { spy: true });
 it('the disk tier leaves a tenth of the file system free, except for slices that it must keep', async () => {
   const disk = await DiskTier.open(await testFolder(), Number.POSITIVE_INFINITY);
   vi.mocked(files.statfs).mockImplementation(
-    async () => ({ frsize: 1, blocks: 1000, bavail: 1000 - disk.bytes }) as never,
+    async () => ({ bsize: 1, blocks: 1000, bavail: 1000 - disk.bytes }) as never,
   );
   const write = (n: number, retention: 'cached' | 'kept'): Promise<boolean> =>
     disk.write(`${String(n).repeat(32)}.0`, bytesOf(320), retention);
