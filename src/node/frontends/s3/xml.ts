@@ -64,6 +64,8 @@ export class XmlReader {
   readonly #open: Content[] = [''];
   #isMalformed = false;
   #hasBegun = false;
+  #isInKey = false;
+  #isInCdata = false;
 
   constructor() {
     const open = this.#open;
@@ -71,7 +73,8 @@ export class XmlReader {
       // Throw to stop at the first error; by default the parser continues. `#parse` catches the error.
       throw error;
     };
-    this.#parser.onopentag = () => {
+    this.#parser.onopentag = ({ name }) => {
+      this.#isInKey = name === 'Key';
       open.push('');
       if (open.length > MAX_DEPTH) throw new Error('the elements are nested too deeply');
     };
@@ -80,7 +83,10 @@ export class XmlReader {
       const element = open.at(-1);
       if (typeof element === 'string') open[open.length - 1] = element + text;
     };
+    this.#parser.onopencdata = () => (this.#isInCdata = true);
+    this.#parser.onclosecdata = () => (this.#isInCdata = false);
     this.#parser.onclosetag = (name) => {
+      this.#isInKey = false;
       const content = open.pop();
       const last = open.length - 1;
       if (typeof open[last] === 'string') open[last] = Object.create(null) as Record<string, unknown>;
@@ -95,7 +101,16 @@ export class XmlReader {
     // The parser refuses white space before the declaration, which a template easily leaves there.
     const part = this.#hasBegun ? text : text.trimStart();
     this.#hasBegun ||= part !== '';
-    this.#parse(() => this.#parser.write(part));
+    this.#parse(() => {
+      for (const [i, piece] of part.split('\r').entries())
+        this.#parser.write(i === 0 ? piece : this.#carriageReturn() + piece);
+    });
+  }
+
+  /** The parser reads a plain one as a line feed, so a key would name another object. */
+  #carriageReturn(): string {
+    if (!this.#isInKey) return '\r';
+    return this.#isInCdata ? ']]>&#13;<![CDATA[' : '&#13;';
   }
 
   /** Returns the content of the root element; undefined if the text was no document with this root. */

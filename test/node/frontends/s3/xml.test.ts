@@ -21,6 +21,13 @@ it('white space may precede the declaration', () => {
   expect(read('Delete', ...parts)).toEqual({ Key: ' a' });
 });
 
+it('a plain carriage return stays in a key, which would otherwise name another object', () => {
+  const objects = ['a\rb\r\n', '<![CDATA[\rc\r]]>\r'].map((key) => `<Object\r\n><Key>${key}</Key>\r\n</Object>`);
+  const text = `<?xml version="1.0"?>\r\n<Delete>\r\n${objects.join('\r\n')}</Delete>\r\n`;
+  for (const parts of [[text], Array.from(text)])
+    expect(read('Delete', ...parts)).toEqual({ Object: [{ Key: 'a\rb\r\n' }, { Key: '\rc\r\r' }] });
+});
+
 it.each([
   ['is empty', ''],
   ['has another root', '<Remove><Key>a</Key></Remove>'],
