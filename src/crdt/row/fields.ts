@@ -56,34 +56,6 @@ export function sortVersions({ versions }: Field, actors: ActorTable): void {
   if (versions.length > 1) versions.sort((a, b) => b.time - a.time || actors.compare(b.actor, a.actor));
 }
 
-/** Finds and changes fields. As in a small map of cells, a field comes last when it becomes live. */
-export class FieldList {
-  readonly fields: Field[];
-  /** Fields are mostly used in their order, so a search begins behind the last result. */
-  #next = 0;
-
-  constructor(fields: Field[]) {
-    this.fields = fields;
-  }
-
-  find(text: string): Field | undefined {
-    const { fields } = this;
-    for (let left = fields.length, i = this.#next; left > 0; left--, i++) {
-      if (i >= fields.length) i = 0;
-      if ((fields[i] as Field).name.text !== text) continue;
-      this.#next = i + 1;
-      return fields[i];
-    }
-    return undefined;
-  }
-
-  moveToEnd(field: Field): void {
-    this.#next = this.fields.indexOf(field);
-    this.fields.splice(this.#next, 1);
-    this.fields.push(field);
-  }
-}
-
 /**
  * `mergeDots` for one field. Returns whether it has changed.
  * @param shift is added to each dot before it is compared with a context
@@ -125,16 +97,4 @@ export function forgetField({ versions }: Field, floor: VersionVector, shift: nu
     hasChanged = true;
   }
   return hasChanged;
-}
-
-/** Whether the same operations have changed both fields, and have given `later` the dots after `distance` others. */
-export function continues(first: Field, later: Field, distance: number): boolean {
-  const { versions } = later;
-  if (versions.length !== first.versions.length) return false;
-  for (let i = 0; i < versions.length; i++) {
-    const a = first.versions[i] as Version;
-    const b = versions[i] as Version;
-    if (a.actor !== b.actor || a.time !== b.time || a.dot + distance !== b.dot) return false;
-  }
-  return true;
 }

@@ -15,8 +15,9 @@ import { hasFlag, withFlag, withoutFlag } from '../../base/flagged-number.js';
 import { FIRST_TIMESTAMP } from '../../base/hlc.js';
 import { skipValue } from '../../base/value.js';
 import type { VersionVector } from '../version-vector.js';
-import { continues, type Field, isLiveField, newVersion, REMOVED_TIME, shownVersion, type Version } from './fields.js';
+import { isLiveField, newVersion, REMOVED_TIME, shownVersion, type Version } from './fields.js';
 import type { FieldName } from './names.js';
+import { continues, endOfValues, type Run, splitIntoFields, startOfValue } from './runs.js';
 
 /** No value of a row is so large that readers would leave it encoded. */
 export const MAX_ROW_VALUE_BYTES = 1000;
@@ -37,29 +38,36 @@ type RowHead = Omit<EncodedRow, 'bytes' | 'start' | 'end'>;
 
 const [body, stripped] = [new Writer(), new Writer()];
 
-/** The result is valid until the next call. @param all at least one field */
-export function encodeFields(all: readonly Field[]): EncodedRow {
-  const fields = liveFirst(all);
-  const names = fields.map(({ name }) => name);
-  const first = shownVersion(fields[0] as Field);
+/** The result is valid until the next call. @param all at least one run */
+export function encodeRuns(all: readonly Run[]): EncodedRow {
+  const list = liveFirst(all);
+  const names: FieldName[] = [];
+  const first = shownVersion(list[0] as Run);
   const actors = [first.actor];
   const dots = [first.dot];
-  let index = 0;
-  for (const { versions } of fields) {
+  let [liveCount, index] = [0, 0];
+  body.restart();
+  for (const run of list) {
+    const { count, versions } = run;
+    names.push(run.name);
+    for (let i = 1; i < count; i++) names.push(run.names[run.index + i] as FieldName);
     for (const { actor, dot } of versions) {
       if (actors[index] !== actor) index = actors.indexOf(actor);
       if (index < 0) index = actors.push(actor) - 1;
-      if (index === dots.length || dot > (dots[index] as number)) dots[index] = dot;
+      if (index === dots.length || dot + count - 1 > (dots[index] as number)) dots[index] = dot + count - 1;
     }
+    const shown = shownVersion(run);
+    if (shown.time === REMOVED_TIME) continue;
+    liveCount += count;
+    body.uint(shown.end - shown.start);
+    body.append(shown.bytes, shown.start, count === 1 ? shown.end : run.end);
   }
-  body.restart();
-  const liveCount = writeValues(fields);
-  writeRuns(fields, actors, dots);
+  writeRuns(list, actors, dots);
   return { names, liveCount, actors, dots, bytes: body.buffer, start: 0, end: body.length };
 }
 
 /**
- * `encodeFields` for fields that one operation has written or removed.
+ * `encodeRuns` for fields that one operation has written or removed.
  * @param all has the dot of the last field, and the lengths and values of all of them
  */
 export function encodeRun(names: readonly FieldName[], all: Version): EncodedRow {
@@ -77,8 +85,7 @@ export function encodeRun(names: readonly FieldName[], all: Version): EncodedRow
 
 /** Reverses `encodeRun`. */
 export function runIn(row: EncodedRow): Version {
-  const r = readerAt(row.bytes, row.start);
-  skipValues(r, row.liveCount);
+  const r = readerOfRuns(row);
   const all = newVersion(
     row.actors[0] as number,
     row.dots[0] as number,
@@ -93,42 +100,26 @@ export function runIn(row: EncodedRow): Version {
   return all;
 }
 
-function liveFirst(fields: readonly Field[]): readonly Field[] {
+function liveFirst(list: readonly Run[]): readonly Run[] {
   let hasRemoved = false;
-  for (const field of fields) {
-    if (!isLiveField(field)) hasRemoved = true;
-    else if (hasRemoved) return [...fields.filter(isLiveField), ...fields.filter((one) => !isLiveField(one))];
+  for (const run of list) {
+    if (!isLiveField(run)) hasRemoved = true;
+    else if (hasRemoved) return [...list.filter(isLiveField), ...list.filter((one) => !isLiveField(one))];
   }
-  return fields;
+  return list;
 }
 
-/** Returns their number. Values that were neighbours are copied together, with the lengths between them. */
-function writeValues(fields: readonly Field[]): number {
-  let count = 0;
-  while (count < fields.length && isLiveField(fields[count] as Field)) {
-    const first = shownVersion(fields[count++] as Field);
-    let { end } = first;
-    for (; count < fields.length; count++) {
-      const next = shownVersion(fields[count] as Field);
-      const length = next.end - next.start;
-      const isNeighbour = next.bytes === first.bytes && next.start === end + 1 && next.bytes[end] === length;
-      if (next.time === REMOVED_TIME || length > 127 || !isNeighbour) break;
-      end = next.end;
-    }
-    body.uint(first.end - first.start);
-    body.append(first.bytes, first.start, end);
-  }
-  return count;
-}
-
-function writeRuns(fields: readonly Field[], actors: readonly number[], dots: readonly number[]): void {
+/** Joins the runs that continue each other. */
+function writeRuns(list: readonly Run[], actors: readonly number[], dots: readonly number[]): void {
   let lastTime = 0;
-  for (let from = 0, to = 1; from < fields.length; from = to++) {
-    const first = fields[from] as Field;
+  for (let next = 0; next < list.length;) {
+    const first = list[next++] as Run;
     const { versions } = first;
     const hasConflict = versions.length > 1 && (versions[1] as Version).time !== REMOVED_TIME;
-    if (!hasConflict) while (to < fields.length && continues(first, fields[to] as Field, to - from)) to++;
-    body.uint(withFlag(to - from, versions.length > 1));
+    let { count } = first;
+    if (!hasConflict)
+      while (next < list.length && continues(first, list[next] as Run, count)) count += (list[next++] as Run).count;
+    body.uint(withFlag(count, versions.length > 1));
     if (versions.length > 1) body.uint(versions.length);
     for (const version of versions) {
       const index = actors.indexOf(version.actor);
@@ -148,29 +139,39 @@ export function writeValueOf({ bytes, start, end }: Version, w: Writer): void {
 }
 
 /**
- * The fields refer to the bytes of the row.
+ * The runs refer to the bytes of the row.
  * @param known if given, only the fields with a version that it does not cover
  */
-export function fieldsIn(row: EncodedRow, known?: VersionVector): Field[] {
+export function runsIn(row: EncodedRow, known?: VersionVector): Run[] {
   const { bytes, names } = row;
-  const fields: Field[] = [];
-  let at = row.start;
+  const list: Run[] = [];
+  let end = row.start;
   for (openRuns(row); runs.next();) {
+    const skipped = known === undefined ? 0 : Math.max(0, runs.fieldsCoveredBy(known));
+    const [index, count] = [runs.first + skipped, runs.count - skipped];
     const { actor, dot, time } = runs.version(0);
-    for (let i = 0, knownFields = known === undefined ? 0 : runs.fieldsCoveredBy(known); i < runs.count; i++) {
-      let length = time === REMOVED_TIME ? 0 : (bytes[at++] as number);
-      if (length > 127) length = (length & 127) | ((bytes[at++] as number) << 7);
-      at += length;
-      if (i < knownFields) continue;
-      const versions = [newVersion(actor, dot + i, time, bytes, at - length, at)];
-      for (let v = 1; v < runs.versionCount; v++) {
-        const other = runs.version(v);
-        versions.push(newVersion(other.actor, other.dot + i, other.time, bytes, other.start, other.end));
-      }
-      fields.push({ name: names[runs.first + i] as FieldName, versions });
+    const isLive = time !== REMOVED_TIME;
+    const at = isLive ? endOfValues(bytes, end, skipped) : end;
+    if (isLive) end = endOfValues(bytes, at, count);
+    if (count === 0) continue;
+    const shown = newVersion(actor, dot + skipped, time, bytes, at, at);
+    if (isLive) {
+      shown.start = startOfValue(bytes, at);
+      shown.end = endOfValues(bytes, at, 1);
     }
+    const versions = [shown];
+    for (let v = 1; v < runs.versionCount; v++) {
+      const other = runs.version(v);
+      versions.push(newVersion(other.actor, other.dot + skipped, other.time, bytes, other.start, other.end));
+    }
+    list.push({ name: names[index] as FieldName, versions, count, names, index, end });
   }
-  return fields;
+  return list;
+}
+
+/** Each field as a run of its own. */
+export function fieldsIn(row: EncodedRow): Run[] {
+  return splitIntoFields(runsIn(row));
 }
 
 /** The names of the fields to which `actor` has given a value after its dot `dot`. */
@@ -204,11 +205,9 @@ export function checkBody(row: RowHead, r: Reader): void {
 
 /** For a received row whose values no merge will copy. The result is valid until the next call. */
 export function withoutValues(row: EncodedRow): EncodedRow {
-  const r = readerAt(row.bytes, row.start);
-  skipValues(r, row.liveCount);
   stripped.restart();
   for (let i = 0; i < row.liveCount; i++) stripped.uint(0);
-  stripped.append(row.bytes, r.position, row.end);
+  stripped.append(row.bytes, endOfValues(row.bytes, row.start, row.liveCount), row.end);
   return { ...row, bytes: stripped.buffer, start: 0, end: stripped.length };
 }
 
@@ -229,14 +228,12 @@ export function checkValue(r: Reader): number {
   return start;
 }
 
-function skipValues(r: Reader, count: number): void {
-  for (let i = 0; i < count; i++) r.skipBytes(MAX_ROW_VALUE_BYTES);
+function readerOfRuns({ bytes, start, liveCount }: EncodedRow): Reader {
+  return readerAt(bytes, endOfValues(bytes, start, liveCount));
 }
 
 function openRuns(row: EncodedRow): void {
-  const r = readerAt(row.bytes, row.start);
-  skipValues(r, row.liveCount);
-  runs.open(row, r);
+  runs.open(row, readerOfRuns(row));
 }
 
 /** Reads and checks the runs of a row in place. All users share one reader, so that reading allocates nothing. */

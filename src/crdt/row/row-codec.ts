@@ -14,7 +14,7 @@ import { readDot, writeDot } from '../merge/chain-codec.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
 import { areDistinct, type FieldName, MAX_NAME_BYTES, type MessageNames, nameIn } from './names.js';
-import { checkBody, type EncodedRow, encodeFields, fieldsIn, isNewTo, malformed, withoutValues } from './row-body.js';
+import { checkBody, type EncodedRow, encodeRuns, malformed, runsIn, withoutValues } from './row-body.js';
 import { isUniform, loadRow, MAX_MERGED_FIELDS, storeRow } from './stored-row.js';
 import { readUniform, type Shape, writeUniform } from './uniform-codec.js';
 
@@ -55,10 +55,10 @@ export class RowEncoder {
 }
 
 function partBeyond(row: EncodedRow, applied: VersionVector): EncodedRow {
-  if (isNewTo(row, applied)) return row;
-  const fields = fieldsIn(row, applied);
+  const runs = runsIn(row, applied);
+  const width = runs.reduce((sum, { count }) => sum + count, 0);
   // A transfer may have to replace a row that it has sent before, although the receiver lacks nothing by now.
-  return fields.length === 0 || fields.length === row.names.length ? row : encodeFields(fields);
+  return width === 0 || width === row.names.length ? row : encodeRuns(runs);
 }
 
 /** Errors: MALFORMED_MESSAGE. */

@@ -8,12 +8,13 @@ import { REMOVED } from '../merge/observed-remove.js';
 import { type Field, newVersion, REMOVED_TIME, sortVersions, type Version } from './fields.js';
 import type { FieldName } from './names.js';
 import { fieldsIn, MAX_ROW_VALUE_BYTES } from './row-body.js';
+import { newField, type Run } from './runs.js';
 import { loadRow } from './stored-row.js';
 
 const scratch = new Writer();
 
 /** Like `loadFields`, but the result outlives the row. Errors: DISK_FAILED. */
-export function copyFields(slots: Slots, head: number): Field[] {
+export function copyFields(slots: Slots, head: number): Run[] {
   const row = loadRow(slots, head);
   return fieldsIn({ ...row, bytes: row.bytes.slice(row.start, row.end), start: 0, end: row.end - row.start });
 }
@@ -34,8 +35,8 @@ function storeWrite(slots: Slots, version: Version): number {
 }
 
 /** The field for a register, which refers to its memory; undefined unless its writes are plain and short. */
-export function fieldOf(slots: Slots, head: number, name: FieldName): Field | undefined {
-  const field: Field = { name, versions: [] };
+export function fieldOf(slots: Slots, head: number, name: FieldName): Run | undefined {
+  const field = newField(name, []);
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot)) {
     const { actor, dot, value } = slots.load(slot);
     const version = newVersion(actor, dot, REMOVED_TIME);

@@ -4,6 +4,7 @@
  * and merges as its register would. For anything else, the row is *unfolded* into registers (store/replica/rows/).
  *
  *   fields.ts         the rules for one field
+ *   runs.ts           splices the fields that a change touches into the bytes of the others
  *   stored-row.ts     the form in memory; row-body.ts has the part that it shares with messages
  *   row-codec.ts      the form in messages; uniform-codec.ts has that of uniform rows
  *   row-reader.ts     reads in place
@@ -19,10 +20,11 @@ import type { Crdt } from '../crdt.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import { hasDotsBeyond } from '../merge/chain.js';
 import type { VersionVector } from '../version-vector.js';
-import { type Field, FieldList, forgetField, isLiveField, mergeField, sortVersions } from './fields.js';
-import { encodeFields, fieldsIn, isNewTo } from './row-body.js';
+import { type Field, forgetField, isLiveField, mergeField, sortVersions } from './fields.js';
+import { encodeRuns, fieldsIn, isNewTo, runsIn } from './row-body.js';
 import { readRow, RowEncoder } from './row-codec.js';
 import { canonicalField } from './row-registers.js';
+import { FieldList, newField, type Run } from './runs.js';
 import {
   cloneRow,
   freeRow,
@@ -53,7 +55,7 @@ export const ROW_STATE: Omit<Crdt, 'tag' | 'name' | 'hasChildren'> = {
     // Whoever has seen one field of a write has seen all of them.
     const changed = fields.filter((field, i) => forgetField(field, floor, isWhole ? -i : 0));
     for (const field of changed) sortVersions(field, slots.actors);
-    return changed.length === 0 ? head : storeRow(slots, head, encodeFields(fields), isWhole);
+    return changed.length === 0 ? head : storeRow(slots, head, encodeRuns(fields), isWhole);
   },
   write: (slots, head, w, top) =>
     head === NO_SLOT ? w.uint(0) : new RowEncoder().write(slots, head, w, top, undefined),
@@ -85,27 +87,29 @@ function merge(
   if (head === NO_SLOT && isNewTo(other, localContext)) return storeRow(slots, head, other, isWhole);
   const own = head === NO_SLOT ? undefined : loadRow(slots, head);
   if (own !== undefined) isWhole &&= isUniform(slots, head) && isSameShape(own.names, other.names);
-  const list = new FieldList(own === undefined ? [] : fieldsIn(own));
+  const list = new FieldList(own === undefined ? [] : runsIn(own));
   const received = fieldsIn(other);
   let hasChanged =
-    slots.floorOfOmitted !== undefined && forgetOmitted(slots, list.fields, received, slots.floorOfOmitted);
+    slots.floorOfOmitted !== undefined && forgetOmitted(slots, list.splitAll(), received, slots.floorOfOmitted);
   received.forEach((theirs, i) => {
     const found = list.find(theirs.name.text);
-    const field = found ?? { name: theirs.name, versions: [] };
+    const field = found ?? newField(theirs.name, []);
     const wasLive = found !== undefined && isLiveField(found);
     // Judging all fields by the dot of the last one keeps the row uniform.
     if (!mergeField(field, localContext, theirs, otherContext, isWhole ? received.length - 1 - i : 0)) return;
     hasChanged = true;
     sortVersions(field, slots.actors);
-    if (found === undefined) list.fields.push(field);
+    if (found === undefined) list.runs.push(field);
     else if (!wasLive && isLiveField(field)) list.moveToEnd(field);
   });
-  assert(list.fields.length < MAX_MERGED_FIELDS, 'rows that would grow too wide are unfolded before they merge');
-  return hasChanged ? storeRow(slots, head, encodeFields(list.fields), isWhole) : head;
+  if (!hasChanged) return head;
+  const merged = encodeRuns(list.runs);
+  assert(merged.names.length < MAX_MERGED_FIELDS, 'rows that would grow too wide are unfolded before they merge');
+  return storeRow(slots, head, merged, isWhole);
 }
 
 /** Applies a full frame to the fields that its row lacks. Returns whether any has changed. */
-function forgetOmitted(slots: Slots, fields: readonly Field[], received: Field[], floor: VersionVector): boolean {
+function forgetOmitted(slots: Slots, fields: readonly Field[], received: Run[], floor: VersionVector): boolean {
   const listed = new FieldList(received);
   const changed = fields.filter((field) => listed.find(field.name.text) === undefined && forgetField(field, floor, 0));
   for (const field of changed) sortVersions(field, slots.actors);

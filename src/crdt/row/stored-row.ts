@@ -8,9 +8,9 @@ import { type Reader, Writer } from '../../base/bytes.js';
 import { cloneChain } from '../merge/chain.js';
 import { REMOVED } from '../merge/observed-remove.js';
 import { CELL, FIRST_BLOCK, NO_SLOT, type Slots } from '../memory/slots.js';
-import type { Field } from './fields.js';
 import { type FieldName, MAX_NAME_BYTES, nameIn, NameTable, SPELLED } from './names.js';
 import { type EncodedRow, fieldsIn, readerAt } from './row-body.js';
+import type { Run } from './runs.js';
 
 /** The counts have this many values each. Merges can exceed the limit of a write, but not so far. */
 export const MAX_MERGED_FIELDS: number = 2 ** 15;
@@ -83,7 +83,7 @@ export function loadRow(slots: Slots, head: number): EncodedRow {
 }
 
 /** Valid as long as the result of `loadRow`. None for an empty state. */
-export function loadFields(slots: Slots, head: number): Field[] {
+export function loadFields(slots: Slots, head: number): Run[] {
   return head === NO_SLOT ? [] : fieldsIn(loadRow(slots, head));
 }
 

@@ -14,8 +14,8 @@ import { inlineSlotOf } from '../replica/cells/cells.js';
 import type { Replica } from '../replica/replica.js';
 import { MerganserError } from '../../base/error.js';
 import { register } from '../../crdt/register/register.js';
-import { FieldList } from '../../crdt/row/fields.js';
 import { copyFields, registerOf } from '../../crdt/row/row-registers.js';
+import { FieldList } from '../../crdt/row/runs.js';
 
 /** The memory of a saved state besides its values. */
 const SAVED_BYTES = 80;

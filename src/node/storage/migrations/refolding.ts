@@ -8,11 +8,11 @@ import { ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
 import { map } from '../../../crdt/containers/map.js';
 import { NO_SLOT } from '../../../crdt/memory/slots.js';
 import { register } from '../../../crdt/register/register.js';
-import type { Field } from '../../../crdt/row/fields.js';
 import { nameIn } from '../../../crdt/row/names.js';
-import { encodeFields } from '../../../crdt/row/row-body.js';
+import { encodeRuns } from '../../../crdt/row/row-body.js';
 import { fieldOf } from '../../../crdt/row/row-registers.js';
 import { MAX_ROW_FIELDS } from '../../../crdt/row/row.js';
+import type { Run } from '../../../crdt/row/runs.js';
 import { storeRow } from '../../../crdt/row/stored-row.js';
 import { CHILD, inlineSlotOf, INTERNAL, LIVE } from '../../../store/replica/cells/cells.js';
 import type { CellNumbers } from '../../../store/replica/indexes/containers.js';
@@ -51,7 +51,7 @@ function refold(replica: Replica, cell: number): void {
   if (size < rows.policy.minFields || size > MAX_ROW_FIELDS || cells.keyLength(cell) > SMALL_KEY_BYTES) return;
   const children = containers.children(cell);
   const fields = fieldsOf(replica, children);
-  const row = fields && encodeFields(fields);
+  const row = fields && encodeRuns(fields);
   if (row === undefined || !fitsRow(row)) return;
   for (const child of children) {
     assert(!replica.ghosts.isReferenced(child), 'nothing refers to a field when its map is folded');
@@ -71,8 +71,8 @@ function refold(replica: Replica, cell: number): void {
 }
 
 /** Undefined unless all are plain registers. A tombstone is none, because the queue of ghosts has its number. */
-function fieldsOf({ cells, slots }: Replica, children: CellNumbers): Field[] | undefined {
-  const fields: Field[] = [];
+function fieldsOf({ cells, slots }: Replica, children: CellNumbers): Run[] | undefined {
+  const fields: Run[] = [];
   for (const child of children) {
     if (cells.tag(child) !== register.tag || cells.flags(child) !== (CHILD | LIVE)) return undefined;
     const { bytes, start, end } = cells.nameSpan(child);

@@ -33,7 +33,7 @@ export function markDeletion(access: Access, cell: number, emptiesRow: boolean):
   const isFolded =
     replica.rows.isFolded(cell) &&
     editRow(access, cell, (edit) => {
-      if (emptiesRow) for (const field of edit.fields) edit.remove(field);
+      if (emptiesRow) edit.removeAll();
       edit.addTombstone(nameOf(DELETION_MARK) as FieldName);
     });
   if (isFolded) return true;

@@ -6,7 +6,8 @@ import { MerganserError } from '../../../../src/base/error.js';
 import { map } from '../../../../src/crdt/containers/map.js';
 import { Slots } from '../../../../src/crdt/memory/slots.js';
 import { MAX_CODES, nameOf } from '../../../../src/crdt/row/names.js';
-import { fieldsIn } from '../../../../src/crdt/row/row-body.js';
+import { runsIn } from '../../../../src/crdt/row/row-body.js';
+import { splitIntoFields } from '../../../../src/crdt/row/runs.js';
 import { SpooledNames } from '../../../../src/crdt/row/spooled-names.js';
 import { loadRow } from '../../../../src/crdt/row/stored-row.js';
 import { hasValueWithin } from '../../../../src/objects/documents/document-dots.js';
@@ -329,6 +330,6 @@ it('tells which fields of a row are newer than a dot, also within a run', () => 
   expect(rows.namesWrittenAfter(cell, before + 3)).toEqual(['queue', 'tags']);
   const known = vv.clone();
   known.set(self, before + 3);
-  const unknown = fieldsIn(loadRow(slots, cells.head(cell)), known);
+  const unknown = splitIntoFields(runsIn(loadRow(slots, cells.head(cell)), known));
   expect(unknown.map(({ name }) => name.text)).toEqual(['queue', 'tags', 'wait']);
 });
