@@ -58,7 +58,7 @@ export class KeyScale {
     if (this.isConfirmed) return true;
     const { scaleConflicts } = this.#access.replica;
     const scale = scaleIn(this.#access, this.#key) ?? 0;
-    const disputed = scaleConflicts.disputed.get(this.#key);
+    const disputed = scaleConflicts.disputed.size === 0 ? undefined : scaleConflicts.disputed.get(this.#key);
     if (disputed !== undefined)
       throw this.#conflict(`was counted with the scales ${disputed.join(' and ')} at the same time: reset it`);
     if (scale === this.places) this.#confirmedVersion = scaleConflicts.changes;

@@ -7,7 +7,7 @@
  */
 import { HASH_LENGTH } from '../../../writes/id-hash.js';
 import { IdTable } from './id-table.js';
-import { claimsOf, ID_LENGTH, isSignature, partsOf, type Signature } from './signature.js';
+import { claimsOf, ID_LENGTH, isSignature, type Part, partsOf, type Signature } from './signature.js';
 
 export class ClaimIndex {
   readonly #table = new IdTable();
@@ -29,11 +29,11 @@ export class ClaimIndex {
   }
 
   /** Returns the number of entries that the table has got. */
-  addTo(page: number, text: string): number {
+  addTo(page: number, parts: readonly Part[]): number {
     const table = this.#table;
     const before = table.size;
     if (this.#lastRead?.page === page) this.#lastRead = undefined;
-    for (const part of partsOf(text)) {
+    for (const part of parts) {
       if (!isSignature(part)) {
         table.addTo(page, part);
         this.#pagesWithHashes.add(page);
@@ -59,11 +59,11 @@ export class ClaimIndex {
   }
 
   /** False if no operation of this id is claimed. */
-  mayHaveClaimsOf(id: string): boolean {
+  mayKnowClaimsOf(id: string): boolean {
     return this.#pagesWithOperations.size > 0 || (this.#table.size > 0 && this.hasId(id));
   }
 
-  has(claim: string): boolean {
+  knows(claim: string): boolean {
     if (this.#table.size === 0) return false;
     if (claim.length === HASH_LENGTH) return this.#table.has(claim);
     if (this.#pagesWithOperations.size > 0 && this.#table.has(entryOfOperation(claim))) return true;
@@ -83,7 +83,7 @@ export class ClaimIndex {
 
   /** @param claim that of an operation */
   signaturesWith(claim: string): Signature[] {
-    return this.has(claim) ? this.pagesWith(claim).flatMap((page) => this.#signaturesIn(page, claim)) : [];
+    return this.knows(claim) ? this.pagesWith(claim).flatMap((page) => this.#signaturesIn(page, claim)) : [];
   }
 
   #pagesAt(entry: string): number[] {

@@ -82,12 +82,12 @@ export class IdTable {
 
   #rehash(shard: Shard): void {
     const old = shard.entries;
-    let valid = 0;
-    for (let at = 0; at < old.length; at += WORDS) if (this.#isValid(old, at)) valid++;
-    shard.entries = new Int32Array(WORDS * Math.ceil((valid + 1) / LOAD_AFTER_REHASH));
-    shard.used = 0;
+    let end = 0;
     for (let at = 0; at < old.length; at += WORDS)
-      if (this.#isValid(old, at)) insert(shard, old[at]!, old[at + 1]!, old[at + 2]!, old[at + PAGE]!);
+      if (old[at + PAGE] !== 0 && this.#isValid(old, at)) for (let i = 0; i < WORDS; i++) old[end++] = old[at + i]!;
+    shard.entries = new Int32Array(WORDS * Math.ceil((end / WORDS + 1) / LOAD_AFTER_REHASH));
+    shard.used = 0;
+    for (let at = 0; at < end; at += WORDS) insert(shard, old[at]!, old[at + 1]!, old[at + 2]!, old[at + PAGE]!);
   }
 }
 

@@ -18,6 +18,9 @@ export interface Signature {
   readonly entries: readonly string[];
 }
 
+/** A plain hash, or a signature. */
+export type Part = string | Signature;
+
 export const MAX_ENTRIES: number = 16;
 export const ID_LENGTH: number = HASH_LENGTH - 1;
 const OPERATION_LENGTH = HASH_LENGTH - 2;
@@ -57,8 +60,8 @@ export function textOf({ id, isScoped, entries }: Signature): string {
   return String.fromCharCode(MARKER | (isScoped ? SCOPED : 0) | entries.length) + mixed(id, first) + entries.join('');
 }
 
-export function partsOf(text: string): (string | Signature)[] {
-  const parts: (string | Signature)[] = [];
+export function partsOf(text: string): Part[] {
+  const parts: Part[] = [];
   for (let at = 0; at < text.length; at += HASH_LENGTH) {
     const marker = text.charCodeAt(at);
     const unit = text.slice(at, at + HASH_LENGTH);
@@ -75,7 +78,7 @@ export function partsOf(text: string): (string | Signature)[] {
   return parts;
 }
 
-export function isSignature(part: string | Signature): part is Signature {
+export function isSignature(part: Part): part is Signature {
   return typeof part !== 'string';
 }
 
@@ -90,6 +93,21 @@ export function claimsIn(text: string): string[] {
     if (isSignature(part)) claims.push(...claimsOf(part));
     else claims.push(part);
   return claims;
+}
+
+interface KnownClaims {
+  knows(claim: string): boolean;
+  mayKnowClaimsOf(id: string): boolean;
+}
+
+/** Most ids are new, so their operations are not looked up. */
+export function knownAmong(parts: readonly Part[], index: KnownClaims): string[] {
+  const known: string[] = [];
+  for (const part of parts) {
+    if (isSignature(part) && !index.mayKnowClaimsOf(part.id)) continue;
+    for (const claim of isSignature(part) ? claimsOf(part) : [part]) if (index.knows(claim)) known.push(claim);
+  }
+  return known;
 }
 
 const CODES = Array.from({ length: ID_LENGTH }, () => 0);
