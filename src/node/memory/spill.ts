@@ -69,14 +69,17 @@ export class Spill {
   /** Must be called before a write that needs memory. The write itself also moves values (`Slots.compact`). */
   admit(): void {
     this.run(timeFor(WRITE_MS));
-    if (this.#memory.isFullNow() && this.#moveExcess() >= RELIEF_BYTES) this.#memory.measureAfterRelease();
+    if (!this.#memory.isFullNow() || this.#moveExcess() < RELIEF_BYTES) return;
+    this.#memory.measureAfterRelease();
+    // Values that could still move have not filled the node.
+    this.#memory.forgetPeak();
   }
 
-  /** Moves values for as long as any move, because the write would otherwise be refused. Returns their bytes. */
+  /** Moves values however long that takes, because the write would otherwise be refused. Returns their bytes. */
   #moveExcess(): number {
     const onDisk = (): number => sumOver(this.#all, (one) => one.#spilledBytes.diskBytes);
     const first = onDisk();
-    for (let last = -1; onDisk() > last; this.run(timeFor(WRITE_MS))) last = onDisk();
+    this.run(() => true);
     return onDisk() - first;
   }
 
