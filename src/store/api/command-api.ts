@@ -13,6 +13,7 @@ import type { Moment } from '../replica/moment.js';
 import type { Replica } from '../replica/replica.js';
 import { writeToken } from '../replica/tokens/session-token.js';
 import { isUserKey } from '../replica/cells/key-cursor.js';
+import { RecentVersions } from '../writes/recent-versions.js';
 
 // The cell of an absent key, and the most keys that `prefetch` takes.
 export { NO_CELL };
@@ -49,6 +50,11 @@ export class CommandApi {
   /** Like `Store.token`, but also after the node was evicted. */
   sessionToken(): string {
     return writeToken(this.#replica.vv, this.#replica.actors, this.#replica.past);
+  }
+
+  /** Like `Store.version` for a valid key, but cheap to repeat. Undefined if the key is too large. */
+  recentVersion(key: string): string | undefined {
+    return this.#replica.parts.of(RecentVersions).of(key);
   }
 
   unreachableRegions(): readonly string[] {

@@ -33,6 +33,18 @@ export function versionOf(replica: Replica, key: string, element?: string): stri
   return new VersionReader(replica).read(key, element);
 }
 
+/** The top-level cells that the version of a key covers, with all their pending changes. */
+export function versionedCells(replica: Replica, key: string): number[] {
+  const { cells } = replica;
+  // A key has one top-level cell per type: regions may have created different types, and the expiry is a cell too.
+  return cells.cellsOfKey(key).filter((cell) => {
+    // Large batches of replicated changes are merged lazily. Finish that merge for this cell and its elements.
+    replica.resolveTree(cell);
+    const hasExpired = cells.hasFlag(cell, EXPIRES) && replica.expiryIndex.expireIfDue(cell);
+    return !hasExpired && cells.tag(cell) !== expiry.tag;
+  });
+}
+
 /** Reads the versions of several keys in one step. The limits hold for all of them together. */
 class VersionReader {
   readonly #replica: Replica;
@@ -95,12 +107,7 @@ class VersionReader {
       for (const one of cells.cellsNamed(cells.encode(name, cell), cell))
         if (cells.hasFlag(one, LIVE)) addWithElements(one);
     };
-    // A key has one top-level cell per type: regions may have created different types, and the expiry is a cell too.
-    for (const cell of cells.cellsOfKey(key)) {
-      // Large batches of replicated changes are merged lazily. Finish that merge for this cell and its elements.
-      replica.resolveTree(cell);
-      const hasExpired = cells.hasFlag(cell, EXPIRES) && replica.expiryIndex.expireIfDue(cell);
-      if (hasExpired || cells.tag(cell) === expiry.tag) continue;
+    for (const cell of versionedCells(replica, key)) {
       if (only !== undefined && WITH_NAMED_ELEMENTS.has(cells.tag(cell))) addOnly(cell, only);
       else addWithElements(cell);
     }

@@ -20,13 +20,8 @@ const WITHOUT_TAG: ReadonlySet<TypeName> = new Set(['gauge', 'presence', 'window
 /** The entity tag of a key; undefined if it has none. */
 export function entityTag(store: FrontendStore, type: TypeName, key: string): string | undefined {
   if (WITHOUT_TAG.has(type)) return undefined;
-  try {
-    const version = store.version(key);
-    return version === MISSING ? undefined : `"${version}"`;
-  } catch {
-    // For example, the key has too many elements for a version.
-    return undefined;
-  }
+  const version = store.commands.recentVersion(key);
+  return version === undefined || version === MISSING ? undefined : `"${version}"`;
 }
 
 /**
