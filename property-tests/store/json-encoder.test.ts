@@ -2,8 +2,11 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { PROTO } from '../../src/base/storable.js';
+import { Writer } from '../../src/base/bytes.js';
+import { EncodedValue } from '../../src/base/encoded-value.js';
 import { MerganserError } from '../../src/base/error.js';
 import { finish } from '../../src/base/steps.js';
+import { strictText, utf8 } from '../../src/base/text.js';
 import { toValue } from '../../src/base/value.js';
 import { parseJsonInSteps } from '../../src/base/json/json-encoder.js';
 import { jsonPieces } from '../../src/base/json/json-text.js';
@@ -48,17 +51,43 @@ test('an encoded value becomes the JSON text that JSON.stringify returns', async
   const examples = long.map((value): [string] => [JSON.stringify(toJson(value))]);
   await fc.assert(
     fc.property(jsonTexts(), (text) => {
-      const pieces = [...jsonPieces(finish(parseJsonInSteps(text)))];
+      const pieces = [...jsonPieces(finish(parseJsonInSteps(utf8(text))))];
       expect(Buffer.concat(pieces).toString()).toBe(JSON.stringify(JSON.parse(text)));
     }),
     { ...runs(100), examples },
   );
 });
 
+test('pairs become the object with these fields, whatever the lengths of their texts', async () => {
+  const length = fc.constantFrom(1, 170, 1023, 1024, 12_287, 12_288, 70_000);
+  const text = fc.tuple(fc.constantFrom('a', '\0', 'é"🦆'), length).map(([part, count]) => part.repeat(count));
+  const value = fc.oneof(text, fc.constantFrom(1.5, Infinity, null, new Uint8Array(2), [{ [BYTES]: 1 }]));
+  const pair = fc.tuple(fc.oneof(text, fc.constantFrom(BYTES, OBJECT, '$é')), value);
+  await fc.assert(
+    fc.property(fc.uniqueArray(pair, { selector: ([name]) => name, maxLength: 4 }), (pairs) => {
+      const writer = new Writer();
+      writer.any(pairs);
+      const pieces = [...jsonPieces(new EncodedValue(writer.finish()), /* isMap */ true)];
+      expect(pieces.map(strictText).join('') === JSON.stringify(toJson(Object.fromEntries(pairs)))).toBe(true);
+    }),
+    { ...runs(60), examples: [[[[BYTES, 1]]], [[]]] },
+  );
+});
+
+test('a text of digits and signs is the number that JSON.parse returns, or is refused as there', async () => {
+  const number = fc.stringMatching(/^-?\d{0,9}\.?\d{0,9}(?:[eE.-]\d?)?$/).filter((text) => !/\d{16}/.test(text));
+  await fc.assert(
+    fc.property(number, (text) => {
+      expect(resultOf(() => finish(parseJsonInSteps(utf8(text))).decode())).toBe(resultOf(() => JSON.parse(text)));
+    }),
+    { ...runs(1000), examples: [['-0'], ['-0.0'], ['00'], ['0.1234567890123'], ['0.12345678901234'], ['1.2.3']] },
+  );
+});
+
 test('a JSON text is encoded as the value that JSON.parse returns', async () => {
   await fc.assert(
     fc.property(jsonTexts(), (text) => {
-      expect(finish(parseJsonInSteps(text)).decode()).toEqual(fromJson(JSON.parse(text)));
+      expect(finish(parseJsonInSteps(utf8(text))).decode()).toEqual(fromJson(JSON.parse(text)));
     }),
     runs(100),
   );
@@ -74,8 +103,18 @@ test('a damaged JSON text is refused if JSON.parse refuses it', async () => {
       // `JSON.parse` rounds long integers, which the encoder refuses.
       fc.pre(!/\d{16}/.test(damaged));
       const expected = resultOf(() => toValue(fromJson(JSON.parse(damaged))));
-      expect(resultOf(() => finish(parseJsonInSteps(damaged)).decode())).toEqual(expected);
+      expect(resultOf(() => finish(parseJsonInSteps(utf8(damaged))).decode())).toEqual(expected);
     }),
     runs(extent(500, 3000)),
   );
+});
+
+test.each([
+  ['["é🦆", x]', 'unexpected "x]" at position 8'],
+  [`[1 ${'中'.repeat(19)}🦆🦆]`, `unexpected "${'中'.repeat(19)}\\ud83e" at position 3`],
+  ['["é", "\\ud800"]', 'the text at position 6 must not contain a lone surrogate'],
+  ['{"\\u005f_proto__": 1}', 'a field called __proto__ cannot be stored'],
+  ['{"a": 1, "__proto__": 1}', 'a field called __proto__ cannot be stored'],
+])('%s is refused, and positions count characters', (text, message) => {
+  expect(() => finish(parseJsonInSteps(utf8(text)))).toThrow(message);
 });

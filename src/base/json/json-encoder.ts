@@ -10,36 +10,45 @@
  *
  * Example: [[1, 2], "a"] has one comma in each array. The second pass writes "array of 2", "array of 2", 1, 2, "a".
  *
- * Cost: about 50 ns per character.
+ * Cost: 10 to 20 ns per byte, and a tenth of that in long strings.
  */
-import { Writer } from '../bytes.js';
+import { ANY_STRING, Writer } from '../bytes.js';
 import { EncodedValue } from '../encoded-value.js';
 import { PROTO } from '../storable.js';
 import { MerganserError } from '../error.js';
 import { MAX_VALUE_DEPTH } from '../limits.js';
-import { ITEMS_PER_STEP, type Steps } from '../steps.js';
-import { isWellFormed } from '../text.js';
+import type { Steps } from '../steps.js';
+import { fromUtf8, isWellFormed } from '../text.js';
 import { BYTES, bytesIn, OBJECT } from './json-value.js';
 
-/** Characters that the first pass reads before it may pause. */
-const STEP_CHARACTERS = 2 << 10;
+/** Bytes that a pass reads before it may pause. */
+const STEP_BYTES = 4 << 10;
 /** An integer with fewer digits is always exact as a JavaScript number. */
 const LONG_DIGITS = 16;
 const LONG_INTEGER = /^-?\d{16,}$/;
 /** A quick pre-check for a whole text. It can also match within a string. */
 const HAS_LONG_INTEGER = /(?:^|[\s,:[-])\d{16}/;
-const SCALAR = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
+const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/;
+const POWERS_OF_TEN = Array.from({ length: LONG_DIGITS }, (_, exponent) => Number(`1e${exponent}`));
+/** Up to this length, a loop reads a string faster than a call of the platform. */
+const SHORT_BYTES = 256;
+/** The same for finding a quote. */
+const NEAR_BYTES = 32;
 /** How much of the text an error message quotes. */
 const SHOWN_CHARACTERS = 20;
 /** Character codes. */
 const [QUOTE, BACKSLASH, COMMA, COLON, SPACE] = [0x22, 0x5c, 0x2c, 0x3a, 0x20];
 const [OPENING_BRACKET, CLOSING_BRACKET, OPENING_BRACE, CLOSING_BRACE] = [0x5b, 0x5d, 0x7b, 0x7d];
+const [PLUS, MINUS, POINT, ZERO, NINE, CAPITAL_E] = [0x2b, 0x2d, 0x2e, 0x30, 0x39, 0x45];
+const [UNDERSCORE, LETTER_E, LETTER_F, LETTER_N, LETTER_T] = [0x5f, 0x65, 0x66, 0x6e, 0x74];
+const END = -1;
 
 /**
  * Encodes a JSON text for storage. Errors: MALFORMED_MESSAGE, with the position, if the text is not JSON; BAD_VALUE or
  * BAD_ARGUMENT if a part of it cannot be stored.
+ * @param text valid UTF-8
  */
-export function parseJsonInSteps(text: string): Steps<EncodedValue> {
+export function parseJsonInSteps(text: Uint8Array): Steps<EncodedValue> {
   return new JsonEncoder(text).encode();
 }
 
@@ -50,13 +59,14 @@ interface Container {
   itemsLeft: number;
   /** Whether the next item is the first, which has no comma before it. */
   isFirst: boolean;
+  readonly parent: Container | undefined;
 }
 
 class JsonEncoder {
-  readonly #text: string;
+  readonly #text: Uint8Array;
   readonly #writer = new Writer();
-  /** The stack of open containers, the innermost last. It replaces recursion, so that `encode` can pause. */
-  readonly #open: Container[] = [];
+  /** The innermost open container. Its chain of parents replaces recursion, so that `encode` can pause. */
+  #open: Container | undefined;
   /** The commas of each array and object, in the order in which they begin. */
   #commas: readonly number[] = [];
   /** The number of arrays and objects opened so far, and so the index of the next one in `#commas`. */
@@ -64,34 +74,47 @@ class JsonEncoder {
   /** Position in the text. */
   #at = 0;
 
-  constructor(text: string) {
+  constructor(text: Uint8Array) {
     this.#text = text;
   }
 
   *encode(): Steps<EncodedValue> {
     this.#commas = yield* countCommas(this.#text);
-    for (let count = 1; ; count++) {
-      this.#encodeNext();
-      this.#closeCompletedContainers();
-      const container = this.#open.at(-1);
-      if (container === undefined) break;
-      this.#beginItem(container);
-      if (count % ITEMS_PER_STEP === 0) yield;
-    }
-    if (this.#peek() !== undefined) throw this.#syntaxError();
+    while (this.#encodeSome()) yield;
+    if (this.#peek() !== END) throw this.#syntaxError();
     return new EncodedValue(this.#writer.finish());
   }
 
-  #closeCompletedContainers(): void {
-    while (this.#open.at(-1)?.itemsLeft === 0) this.#expect((this.#open.pop() as Container).closingCode);
+  /** One step. Returns whether the value continues. */
+  #encodeSome(): boolean {
+    for (const pauseAt = this.#at + STEP_BYTES; this.#at < pauseAt;) {
+      this.#encodeNext();
+      for (; this.#open?.itemsLeft === 0; this.#open = this.#open.parent) this.#expect(this.#open.closingCode);
+      if (this.#open === undefined) return false;
+      this.#beginItem(this.#open);
+    }
+    return true;
   }
 
   /** Writes a scalar, or the beginning of an array or object. */
   #encodeNext(): void {
     const code = this.#peek();
-    if (code === OPENING_BRACKET) this.#writer.array(this.#openContainer(CLOSING_BRACKET));
+    if (code === QUOTE) {
+      this.#writer.byte(ANY_STRING);
+      this.#encodeString();
+    } else if (code === OPENING_BRACKET) this.#writer.array(this.#openContainer(CLOSING_BRACKET));
     else if (code === OPENING_BRACE) this.#beginObject();
-    else this.#writer.any(code === QUOTE ? this.#readString() : this.#readScalar());
+    else if (code === LETTER_T) this.#encodeWord('true', true);
+    else if (code === LETTER_F) this.#encodeWord('false', false);
+    else if (code === LETTER_N) this.#encodeWord('null', null);
+    else this.#writer.any(this.#readNumber());
+  }
+
+  #encodeWord(word: string, value: boolean | null): void {
+    for (let i = 1; i < word.length; i++)
+      if (codeAt(this.#text, this.#at + i) !== word.charCodeAt(i)) throw this.#syntaxError();
+    this.#at += word.length;
+    this.#writer.any(value);
   }
 
   /** Begins an object. The special forms {"$bytes": …} and {"$object": …} are replaced by their content. */
@@ -106,7 +129,7 @@ class JsonEncoder {
       return this.#writer.object(count);
     }
     // The wrapper is not written. Its only field is consumed below, so `encode` must expect just its closing brace.
-    (this.#open.at(-1) as Container).itemsLeft = 0;
+    (this.#open as Container).itemsLeft = 0;
     this.#expect(COLON);
     const code = this.#peek();
     if (name === BYTES) this.#writer.any(bytesIn(code === QUOTE ? this.#readString() : undefined));
@@ -120,7 +143,7 @@ class JsonEncoder {
     const commas = this.#commas[this.#openedCount++] as number;
     const isEmpty = commas === 0 && this.#peek() === closingCode;
     const itemsLeft = isEmpty ? 0 : commas + 1;
-    this.#open.push({ closingCode, itemsLeft, isFirst: true });
+    this.#open = { closingCode, itemsLeft, isFirst: true, parent: this.#open };
     return itemsLeft;
   }
 
@@ -131,44 +154,81 @@ class JsonEncoder {
     container.itemsLeft--;
     if (container.closingCode === CLOSING_BRACKET) return;
     if (this.#peek() !== QUOTE) throw this.#syntaxError();
-    const name = this.#readString();
-    if (name === PROTO) throw new MerganserError('BAD_VALUE', 'a field called __proto__ cannot be stored');
-    this.#writer.string(name);
+    // Only an escape or an underscore can begin the forbidden name.
+    const first = codeAt(this.#text, this.#at + 1);
+    if (first === BACKSLASH || first === UNDERSCORE) this.#writer.string(checkName(this.#readString()));
+    else this.#encodeString();
     this.#expect(COLON);
   }
 
+  /** Writes the length and the content of a string. Most are copied as they are. */
+  #encodeString(): void {
+    const start = this.#at + 1;
+    let end = endOfPlainBytes(this.#text, start);
+    if (codeAt(this.#text, end) !== QUOTE) {
+      const string = this.#readString();
+      end = this.#at - 1;
+      // Only ASCII without escapes has as many characters as bytes.
+      if (string.length !== end - start) return this.#writer.string(string);
+    }
+    this.#writer.uint(end - start);
+    this.#writer.append(this.#text, start, end);
+    this.#at = end + 1;
+  }
+
   #readString(): string {
-    const end = endOfString(this.#text, this.#at);
+    const end = endOfQuotedBytes(this.#text, this.#at);
     let string: string;
     try {
-      string = JSON.parse(this.#text.slice(this.#at, end)) as string;
+      string = JSON.parse(fromUtf8(this.#text, this.#at, end)) as string;
     } catch {
       throw this.#syntaxError();
     }
     // Refuse lone surrogates. UTF-8 would replace them, so two different field names could become the same.
     if (!isWellFormed(string))
-      throw new MerganserError('BAD_VALUE', `the text at position ${this.#at} must not contain a lone surrogate`);
+      throw new MerganserError('BAD_VALUE', `the text at position ${this.#position} must not contain a lone surrogate`);
     this.#at = end;
     return string;
   }
 
-  #readScalar(): boolean | number | null {
-    SCALAR.lastIndex = this.#at;
-    if (!SCALAR.test(this.#text)) throw this.#syntaxError();
-    const scalar = this.#text.slice(this.#at, SCALAR.lastIndex);
-    this.#at = SCALAR.lastIndex;
-    if (scalar === 'null') return null;
-    if (scalar === 'true' || scalar === 'false') return scalar === 'true';
+  /**
+   * A number of up to 15 digits without an exponent needs no string. Its digits and its power of ten are exact, so their
+   * quotient is correctly rounded (Clinger, "How to Read Floating Point Numbers Accurately").
+   */
+  #readNumber(): number {
+    const text = this.#text;
+    const isNegative = codeAt(text, this.#at) === MINUS;
+    const start = isNegative ? this.#at + 1 : this.#at;
+    let digits = 0;
+    let pointAt = -1;
+    let isDecimal = true;
+    let at = start;
+    for (let code = codeAt(text, at); ; code = codeAt(text, ++at)) {
+      if (code >= ZERO && code <= NINE) digits = 10 * digits + (code - ZERO);
+      else if (code === POINT && pointAt === -1) pointAt = at;
+      else if (code === LETTER_E || code === CAPITAL_E || code === PLUS || code === MINUS) isDecimal = false;
+      else break;
+    }
+    const wholeDigits = (pointAt === -1 ? at : pointAt) - start;
+    const isValid = pointAt !== at - 1 && (wholeDigits === 1 || (wholeDigits > 1 && text[start] !== ZERO));
+    if (!isDecimal || !isValid || at - start >= LONG_DIGITS) return this.#readAnyNumber(at);
+    this.#at = at;
+    const magnitude = pointAt === -1 ? digits : digits / (POWERS_OF_TEN[at - pointAt - 1] as number);
+    return isNegative ? -magnitude : magnitude;
+  }
+
+  #readAnyNumber(limit: number): number {
+    const scalar = NUMBER.exec(fromUtf8(this.#text, this.#at, limit))?.[0];
+    if (scalar === undefined) throw this.#syntaxError();
+    this.#at += scalar.length;
     return numberOf(scalar);
   }
 
-  /** Skips white space. Returns the code of the next character; undefined at the end. */
-  #peek(): number | undefined {
-    for (; this.#at < this.#text.length; this.#at++) {
-      const code = this.#text.charCodeAt(this.#at);
-      if (code > SPACE || !' \t\n\r'.includes(String.fromCharCode(code))) return code;
-    }
-    return undefined;
+  /** Skips white space. Returns the code of the next character; END at the end. */
+  #peek(): number {
+    let code = codeAt(this.#text, this.#at);
+    while (code <= SPACE && isSpace(code)) code = codeAt(this.#text, ++this.#at);
+    return code;
   }
 
   #expect(code: number): void {
@@ -176,37 +236,92 @@ class JsonEncoder {
     this.#at++;
   }
 
+  /** The position for an error, which counts characters. */
+  get #position(): number {
+    return fromUtf8(this.#text, 0, this.#at).length;
+  }
+
   #syntaxError(): MerganserError {
-    const found = this.#text.slice(this.#at, this.#at + SHOWN_CHARACTERS);
-    const place = found === '' ? 'it ends too early' : `unexpected ${JSON.stringify(found)} at position ${this.#at}`;
+    let end = Math.min(this.#text.length, this.#at + 3 * SHOWN_CHARACTERS);
+    // Include the continuation bytes (10xxxxxx) that follow, so that no character is cut.
+    while ((codeAt(this.#text, end) & 0xc0) === 0x80) end++;
+    const found = fromUtf8(this.#text, this.#at, end).slice(0, SHOWN_CHARACTERS);
+    const place =
+      found === '' ? 'it ends too early' : `unexpected ${JSON.stringify(found)} at position ${this.#position}`;
     return new MerganserError('MALFORMED_MESSAGE', place);
   }
+}
+
+function checkName(name: string): string {
+  if (name === PROTO) throw new MerganserError('BAD_VALUE', 'a field called __proto__ cannot be stored');
+  return name;
 }
 
 /**
  * The number of commas of each array and object, in the order in which these begin. Errors: BAD_VALUE if they are
  * nested too deeply.
  */
-function* countCommas(text: string): Steps<number[]> {
+function* countCommas(text: Uint8Array): Steps<number[]> {
   const commas: number[] = [];
   // The stack of open containers, as indexes into `commas`.
   const open: number[] = [];
-  let pauseAt = STEP_CHARACTERS;
-  for (let at = 0; at < text.length; at++) {
-    const code = text.charCodeAt(at);
-    if (code === QUOTE) at = endOfString(text, at) - 1;
-    else if (code === COMMA) commas[open.at(-1) as number]!++;
+  for (let at = 0; (at = countSome(text, at, commas, open)) < text.length;) yield;
+  return commas;
+}
+
+/** One step of `countCommas`. Returns the position of the next. */
+function countSome(text: Uint8Array, start: number, commas: number[], open: number[]): number {
+  const end = Math.min(text.length, start + STEP_BYTES);
+  let at = start;
+  for (; at < end; at++) {
+    const code = text[at];
+    if (code === QUOTE) at = endOfQuotedBytes(text, at) - 1;
+    else if (code === COMMA) commas[open[open.length - 1] as number]!++;
     else if (code === OPENING_BRACKET || code === OPENING_BRACE) {
       open.push(commas.length);
       if (open.length > MAX_VALUE_DEPTH)
         throw new MerganserError('BAD_VALUE', `the value is nested deeper than ${MAX_VALUE_DEPTH} levels`);
       commas.push(0);
     } else if (code === CLOSING_BRACKET || code === CLOSING_BRACE) open.pop();
-    if (at < pauseAt) continue;
-    pauseAt = at + STEP_CHARACTERS;
-    yield;
   }
-  return commas;
+  return at;
+}
+
+/** Reading beyond the end would make V8 discard the compiled code. */
+function codeAt(text: Uint8Array, at: number): number {
+  return at < text.length ? (text[at] as number) : END;
+}
+
+/** A space, a tab, a line feed or a carriage return. */
+function isSpace(code: number): boolean {
+  return code === SPACE || code === 0x09 || code === 0x0a || code === 0x0d;
+}
+
+/** The position of the first quote, backslash or control character. Gives up after SHORT_BYTES. */
+function endOfPlainBytes(text: Uint8Array, start: number): number {
+  const limit = Math.min(text.length, start + SHORT_BYTES);
+  let at = start;
+  for (; at < limit; at++) {
+    const code = text[at] as number;
+    if (code === QUOTE || code === BACKSLASH || code < SPACE) break;
+  }
+  return at;
+}
+
+/** Like `endOfString`, for UTF-8. */
+function endOfQuotedBytes(text: Uint8Array, start: number): number {
+  let end = start;
+  for (let first = start - 1; (end - first) % 2 !== 0;) {
+    const near = Math.min(text.length, end + NEAR_BYTES);
+    do end++;
+    while (end < near && text[end] !== QUOTE);
+    if (end >= near) end = text.indexOf(QUOTE, end);
+    if (end === -1) return text.length;
+    // The quote is escaped if an odd number of backslashes precedes it.
+    first = end;
+    while (text[first - 1] === BACKSLASH) first--;
+  }
+  return end + 1;
 }
 
 /** Refuses a JSON text in which `JSON.parse` would round an integer. Errors: BAD_VALUE. */

@@ -8,30 +8,45 @@
  *   {"$bytes": "AQI"}            bytes in base64url
  *   {"$object": {"$bytes": 1}}   an escaped object, which would otherwise be mistaken for a special form
  *
- * Cost: 5 to 30 ms per megabyte; fractional numbers are the slowest. Decoding to objects would take up to 300 ms.
+ * Cost: 1 to 10 ms per megabyte; fractional numbers are the slowest. Decoding to objects would take up to 300 ms.
  */
 import { withoutUndefined } from '../argument.js';
 import { toBase64url } from '../base64url.js';
 import { joinBytes } from '../byte-array.js';
-import { ANY_ARRAY, ANY_BYTES, ANY_OBJECT, ANY_STRING, ANY_UNDEFINED, Reader, Writer } from '../bytes.js';
+import { ANY_ARRAY, ANY_BYTES, ANY_OBJECT, ANY_STRING, ANY_UNDEFINED, Reader } from '../bytes.js';
 import type { EncodedValue } from '../encoded-value.js';
-import { charCodeAt, fromUtf8 } from '../text.js';
-import { BYTES, EncodedJson, isAmbiguous, OBJECT } from './json-value.js';
+import { charCodeAt, fromUtf8, utf8 } from '../text.js';
+import { BYTES, EncodedJson, isAmbiguous, OBJECT, toJson } from './json-value.js';
 
-/** Encoded bytes that are translated to one piece. A multiple of three, because base64 encodes three bytes together. */
-const STEP_BYTES = 3 << 10;
-/** Strings are several times faster. */
-const STRING_STEP_BYTES = 32 << 10;
-const [QUOTE, BACKSLASH, COMMA, SPACE, DOLLAR] = [0x22, 0x5c, 0x2c, 0x20, 0x24];
+/** A piece ends once it has this length. */
+const STEP_BYTES = 12 << 10;
+/** The part of a byte array that is translated at once. A multiple of three, which base64 encodes together. */
+const BASE64_BYTES = 3 << 10;
+/** The same for a string, which is several times faster. */
+const STRING_BYTES = 64 << 10;
+/** From this length on, the platform escapes a string faster than a loop, including the conversions. */
+const LONG_STRING_BYTES = 1024;
+const [QUOTE, BACKSLASH, COMMA, COLON, SPACE, DOLLAR] = [0x22, 0x5c, 0x2c, 0x3a, 0x20, 0x24];
 /** The JSON escape sequences by character code. The backslash is the highest character that needs one. */
 const ESCAPES = Array.from({ length: BACKSLASH + 1 }, (_, code) =>
   JSON.stringify(String.fromCharCode(code)).slice(1, -1),
 );
+/** Kinds of open values besides those of the encoding: an array of pairs that becomes an object, and a field's name. */
+const [PAIRS, NAME] = [1, 2];
+/**
+ * The piece that is being written. No piece spans a pause, so all values share it. It has room for the longest part that
+ * can end a piece: a string of nearly STEP_BYTES, with six characters for each byte.
+ */
+const PIECE = /* @__PURE__ */ new Uint8Array(7 * STEP_BYTES);
 
-/** Yields the JSON of a value as pieces of UTF-8. A piece takes about 0.1 ms, and may end within a character. */
-export function* jsonPieces({ encoded }: EncodedValue): Generator<Uint8Array, void> {
-  const text = new JsonText(encoded);
-  while (!text.isDone) yield text.nextPiece();
+/**
+ * Yields the JSON of a value as pieces of UTF-8. A piece takes about 0.1 ms.
+ * @param isMap whether an array consists of pairs of a name and a value, which become one object
+ */
+export function* jsonPieces({ encoded }: EncodedValue, isMap = false): Generator<Uint8Array, void> {
+  const text = new JsonText(encoded, isMap);
+  do yield text.nextPiece();
+  while (!text.isDone);
 }
 
 /**
@@ -58,7 +73,7 @@ function needsOwnEncoding(json: unknown): boolean {
 
 /** An array, object, string or byte array that is partly written. */
 interface Open {
-  /** Its type byte in the encoding: ANY_ARRAY, ANY_OBJECT, ANY_STRING or ANY_BYTES. */
+  /** PAIRS, NAME, or its type byte in the encoding: ANY_ARRAY, ANY_OBJECT, ANY_STRING or ANY_BYTES. */
   readonly kind: number;
   /** The number of items, fields or bytes that are still to be read. */
   left: number;
@@ -66,119 +81,172 @@ interface Open {
   isFirst: boolean;
   /** The characters that close it. */
   readonly end: string;
+  readonly parent: Open | undefined;
 }
 
 class JsonText {
   readonly #reader: Reader;
-  readonly #words: DataView;
-  readonly #writer = new Writer();
-  /** The stack of partly written values, the innermost last. It replaces recursion, so that the work can pause. */
-  readonly #open: Open[] = [];
+  readonly #isMap: boolean;
+  /** The innermost partly written value. Its chain of parents replaces recursion, so that the work can pause. */
+  #open: Open | undefined;
+  /** The number of bytes in PIECE. */
+  #length = 0;
 
-  constructor(encoded: Uint8Array) {
+  constructor(encoded: Uint8Array, isMap: boolean) {
     this.#reader = new Reader(encoded);
-    this.#words = new DataView(encoded.buffer, encoded.byteOffset, encoded.length);
-    this.#beginValue();
+    this.#isMap = isMap && encoded[0] === ANY_ARRAY;
   }
 
   get isDone(): boolean {
-    return this.#open.length === 0 && this.#writer.length === 0;
+    return this.#open === undefined;
   }
 
   nextPiece(): Uint8Array {
-    const pauseAt = this.#reader.position + STEP_BYTES;
-    while (this.#open.length > 0 && this.#reader.position < pauseAt) this.#writeNextPart(this.#open.at(-1) as Open);
-    const piece = this.#writer.finish();
-    this.#writer.restart();
-    return piece;
+    this.#length = 0;
+    if (this.#reader.position === 0) this.#beginText();
+    for (let open = this.#open; open !== undefined && this.#length < STEP_BYTES; open = this.#open) {
+      if (open.left === 0) this.#close(open);
+      else if (open.kind === ANY_BYTES) this.#writeBase64(open);
+      else if (open.kind !== ANY_STRING && open.kind !== NAME) this.#writeItem(open);
+      else if (open.left < STEP_BYTES) this.#writeBytes(this.#partOfString(open));
+      // Longer parts of a string are pieces of their own, which saves a copy.
+      else if (this.#length === 0) return this.#partOfString(open);
+      else break;
+    }
+    return PIECE.slice(0, this.#length);
   }
 
-  /** Writes the next item, field or some bytes of a value, or its end. */
-  #writeNextPart(open: Open): void {
+  #beginText(): void {
+    if (!this.#isMap) return this.#beginValue();
+    // Before the name of the only pair: the type and the length of the list and of the pair, and the type of the name.
+    return this.#beginObject(PAIRS, /* nameOffset */ 5);
+  }
+
+  #close({ kind, end, parent }: Open): void {
+    this.#open = parent;
+    this.#writeAscii(end);
+    if (kind === NAME) this.#beginValue();
+  }
+
+  /** Writes the next item or field, or its beginning. */
+  #writeItem(open: Open): void {
     const reader = this.#reader;
-    if (open.left === 0) {
-      this.#open.pop();
-      return this.#writeAscii(open.end);
-    }
-    if (open.kind === ANY_STRING || open.kind === ANY_BYTES) {
-      const start = reader.position;
-      reader.position += Math.min(open.left, open.kind === ANY_STRING ? STRING_STEP_BYTES : STEP_BYTES);
-      open.left -= reader.position - start;
-      if (open.kind === ANY_STRING) return this.#writeEscaped(start, reader.position);
-      return this.#writeAscii(toBase64url(reader.source.subarray(start, reader.position)));
-    }
     open.left--;
-    // In an object, a name precedes each value. After `skipBytes`, the name lies between `nameStart` and the position.
-    const nameStart = open.kind === ANY_OBJECT ? reader.skipBytes(reader.left) : undefined;
-    // As in `JSON.stringify`, a field without a value is left out.
-    if (nameStart !== undefined && reader.source[reader.position] === ANY_UNDEFINED) return void reader.byte();
-    if (!open.isFirst) this.#writer.byte(COMMA);
-    open.isFirst = false;
-    if (nameStart !== undefined) {
-      this.#writer.byte(QUOTE);
-      this.#writeEscaped(nameStart, reader.position);
-      this.#writeAscii('":');
+    if (open.kind === ANY_ARRAY) {
+      this.#separate(open);
+      return this.#beginValue();
     }
+    // Skip the type and the length of the pair, and the type of its name.
+    if (open.kind === PAIRS) reader.position += 3;
+    const nameBytes = reader.uint();
+    // As in `JSON.stringify`, a field without a value is left out.
+    if (reader.source[reader.position + nameBytes] === ANY_UNDEFINED) {
+      reader.position += nameBytes + 1;
+      return;
+    }
+    this.#separate(open);
+    if (nameBytes >= LONG_STRING_BYTES) return this.#pushOpen(NAME, nameBytes, '"', '":');
+    this.#writeShortString(nameBytes);
+    PIECE[this.#length++] = COLON;
     return this.#beginValue();
   }
 
-  /** Writes a scalar, or the beginning of any other value. */
+  #separate(open: Open): void {
+    if (!open.isFirst) PIECE[this.#length++] = COMMA;
+    open.isFirst = false;
+  }
+
+  /** Writes a short value, or the beginning of any other. */
   #beginValue(): void {
-    const kind = this.#reader.source[this.#reader.position] as number;
-    if (kind === ANY_STRING) this.#pushOpen('"', '"');
-    else if (kind === ANY_ARRAY) this.#pushOpen('[', ']');
-    else if (kind === ANY_BYTES) this.#pushOpen(`{"${BYTES}":"`, '"}');
-    else if (kind !== ANY_OBJECT) this.#writeAscii(scalarText(this.#reader.any()));
-    else if (this.#isAmbiguous()) this.#pushOpen(`{"${OBJECT}":{`, '}}');
-    else this.#pushOpen('{', '}');
+    const reader = this.#reader;
+    const kind = reader.source[reader.position] as number;
+    if (kind > ANY_STRING) return this.#writeScalar(reader.any());
+    // Before the name of the only field: the type and the length of the object.
+    if (kind === ANY_OBJECT) return this.#beginObject(kind, /* nameOffset */ 2);
+    reader.position++;
+    const length = reader.uint();
+    if (kind === ANY_ARRAY) this.#pushOpen(kind, length, '[', ']');
+    else if (kind === ANY_BYTES) this.#pushOpen(kind, length, `{"${BYTES}":"`, '"}');
+    else if (length < LONG_STRING_BYTES) this.#writeShortString(length);
+    else this.#pushOpen(kind, length, '"', '"');
   }
 
-  /** Writes the opening characters of a value, and consumes its header: the type byte and the length. */
-  #pushOpen(start: string, end: string): void {
+  /** An object must be escaped if its only field is `$bytes` or `$object`. */
+  #beginObject(kind: number, nameOffset: number): void {
+    const reader = this.#reader;
+    const { source } = reader;
+    const nameAt = reader.position + nameOffset;
+    reader.position++;
+    const count = reader.uint();
+    // The byte at `nameAt` is the length of the name.
+    const isSuspect = count === 1 && source[nameAt + 1] === DOLLAR && (source[nameAt] as number) <= OBJECT.length;
+    if (isSuspect && isAmbiguous([fromUtf8(source, nameAt + 1, nameAt + 1 + (source[nameAt] as number))]))
+      this.#pushOpen(kind, count, `{"${OBJECT}":{`, '}}');
+    else this.#pushOpen(kind, count, '{', '}');
+  }
+
+  #pushOpen(kind: number, left: number, start: string, end: string): void {
     this.#writeAscii(start);
-    this.#open.push({ kind: this.#reader.byte(), left: this.#reader.uint(), isFirst: true, end });
+    this.#open = { kind, left, isFirst: true, end, parent: this.#open };
   }
 
-  /** Whether the next value, an object, must be escaped because its only field is `$bytes` or `$object`. Only peeks. */
-  #isAmbiguous(): boolean {
+  #writeScalar(value: unknown): void {
+    if (typeof value === 'boolean') this.#writeAscii(value ? 'true' : 'false');
+    else if (Number.isFinite(value)) this.#writeAscii(Object.is(value, -0) ? '-0' : `${value as number}`);
+    // A field of a map is a result of its own, and so keeps an infinite number.
+    else if (this.#open?.kind === PAIRS) this.#writeAscii(JSON.stringify(toJson(value)));
+    else this.#writeAscii('null');
+  }
+
+  /** Writes the next bytes of the encoded value as a JSON string. */
+  #writeShortString(length: number): void {
     const { source, position } = this.#reader;
-    // A quick test on the bytes: type (+0), number of fields (+1), length of the first name (+2), and that name (+3).
-    if (source[position + 1] !== 1 || source[position + 3] !== DOLLAR) return false;
-    this.#reader.position += 2;
-    const name = this.#reader.string(this.#reader.left);
-    this.#reader.position = position;
-    return isAmbiguous([name]);
+    const piece = PIECE;
+    const end = position + length;
+    let to = this.#length;
+    piece[to++] = QUOTE;
+    for (let at = position; at < end; at++) {
+      const byte = source[at] as number;
+      if (byte >= SPACE && byte !== QUOTE && byte !== BACKSLASH) piece[to++] = byte;
+      else to = putAscii(ESCAPES[byte] as string, to);
+    }
+    piece[to] = QUOTE;
+    this.#length = to + 1;
+    this.#reader.position = end;
   }
 
-  /** Writes a part of the encoded value as the content of a JSON string. */
-  #writeEscaped(start: number, end: number): void {
-    const { source } = this.#reader;
-    let plainFrom = start;
-    for (let at = start; at < end; at++) {
-      while (at + 4 < end && isPlainWord(this.#words.getInt32(at, true))) at += 4;
-      const byte = source[at] as number;
-      if (byte >= SPACE && byte !== QUOTE && byte !== BACKSLASH) continue;
-      this.#writer.append(source, plainFrom, at);
-      this.#writeAscii(ESCAPES[byte] as string);
-      plainFrom = at + 1;
-    }
-    this.#writer.append(source, plainFrom, end);
+  /** The next part of a long string, escaped. */
+  #partOfString(open: Open): Uint8Array {
+    const { source, position } = this.#reader;
+    let length = Math.min(open.left, STRING_BYTES);
+    // Include the continuation bytes (10xxxxxx) that follow, so that no character is cut.
+    while (length < open.left && ((source[position + length] as number) & 0xc0) === 0x80) length++;
+    open.left -= length;
+    this.#reader.position += length;
+    return utf8(JSON.stringify(fromUtf8(source, position, position + length))).subarray(1, -1);
+  }
+
+  #writeBase64(open: Open): void {
+    const { source, position } = this.#reader;
+    const length = Math.min(open.left, BASE64_BYTES);
+    open.left -= length;
+    this.#reader.position += length;
+    this.#writeAscii(toBase64url(source.subarray(position, position + length)));
+  }
+
+  #writeBytes(bytes: Uint8Array): void {
+    PIECE.set(bytes, this.#length);
+    this.#length += bytes.length;
   }
 
   #writeAscii(text: string): void {
-    const start = this.#writer.extend(text.length);
-    const { buffer } = this.#writer;
-    for (let i = 0; i < text.length; i++) buffer[start + i] = charCodeAt.call(text, i);
+    this.#length = putAscii(text, this.#length);
   }
 }
 
-/** Whether none of four bytes needs an escape. Subtracting n sets the top bit of a byte below n. */
-function isPlainWord(word: number): boolean {
-  const below = ((word - 0x20202020) | ((word ^ 0x22222222) - 0x01010101) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & ~word;
-  return (below & 0x80808080) === 0;
-}
-
-function scalarText(value: unknown): string {
-  if (Object.is(value, -0)) return '-0';
-  return typeof value === 'boolean' || Number.isFinite(value) ? `${value as boolean | number}` : 'null';
+/** Writes a text into PIECE, and returns the position after it. */
+function putAscii(text: string, start: number): number {
+  const piece = PIECE;
+  for (let i = 0; i < text.length; i++) piece[start + i] = charCodeAt.call(text, i);
+  return start + text.length;
 }

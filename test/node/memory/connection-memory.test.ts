@@ -288,6 +288,20 @@ it('a request keeps no reference to its body, because it may wait long for its c
   expect([String(await body), received.listenerCount('data')]).toEqual(['{}', 0]);
 });
 
+it('a body that arrives whole is no consumer, and leaves no listener that would create an error', async () => {
+  const received = new IncomingMessage(new Socket());
+  received.headers = { 'content-length': '2' };
+  const { memory } = budgetOf(100);
+  const add = vi.spyOn(memory, 'add');
+  const body = readBody(received, memory);
+  received.push('{}');
+  received.push(null);
+  let listeners;
+  received.on('end', () => (listeners = received.listenerCount('close')));
+  await body;
+  expect([add.mock.calls.length, listeners]).toEqual([0, 0]);
+});
+
 it('uploads of objects that never end are closed when they exceed their budget, and a fast one continues', async () => {
   const node = await aNode({ maxMemory: 1 << 30 });
   const closed = vi.fn();

@@ -6,31 +6,38 @@
  * JSON has no byte arrays, so they are written as `{"$bytes": …}`. A user's object that looks like such a special form
  * is *ambiguous*, and is escaped as `{"$object": …}`.
  */
-import { isBytes } from '../../../base/byte-array.js';
+import { isBytes, joinBytes } from '../../../base/byte-array.js';
 import { Writer } from '../../../base/bytes.js';
 import { EncodedValue } from '../../../base/encoded-value.js';
-import { isSteps, type Batches, type Steps } from '../../../base/steps.js';
+import { isSteps, type Batches, ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
+import { strictText, utf8 } from '../../../base/text.js';
 import { namesOf } from '../../../base/wide-objects.js';
-import { type Pieces, PIECE_BYTES, PieceWriter } from '../../../protocol/pieces.js';
+import type { Pieces } from '../../../protocol/pieces.js';
 import { checkAnswer } from '../../../protocol/value-encoder.js';
 import { jsonPieces, stringify } from '../../../base/json/json-text.js';
 import { isAmbiguous, OBJECT, toJson } from '../../../base/json/json-value.js';
 import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import { type Attempt, knownBytes } from '../../memory/read-pace.js';
-import { itemsOf, openValue } from '../../../base/encoded-items.js';
 
 /** The approximate number of characters that are encoded in one step. */
 const STEP_CHARACTERS = 16 << 10;
 /** The estimated length of any value, in addition to its string or byte content. */
 const ITEM_CHARACTERS = 32;
 /** The encoder flushes its buffered text and pauses once the text has this length. */
-const FLUSHED_CHARACTERS = 1 << 10;
-/** A negative result of `roomAfter`: the value must be encoded in steps. */
-const NO_ROOM = -1;
+const FLUSHED_CHARACTERS = 4 << 10;
+/** Shorter pieces of encoded values are joined with the text around them. */
+const OWN_PIECE_BYTES = 4 << 10;
 
-/** The JSON of a short result; undefined if it must be encoded in steps. */
-export function shortJson(value: unknown): string | undefined {
-  return roomAfter(value, STEP_CHARACTERS) < 0 ? undefined : stringify(toJson(value));
+/**
+ * The JSON of a short result; undefined if it must be encoded in steps.
+ * @param isMap as for `encodeJson`
+ */
+export function shortJson(value: unknown, isMap = false): string | undefined {
+  if (EncodedValue.is(value) && value.encoded.length < OWN_PIECE_BYTES)
+    return strictText(joinBytes([...jsonPieces(value, isMap)]));
+  const survey = new Survey();
+  if (!survey.fits(value)) return undefined;
+  return survey.isPlain ? JSON.stringify(value) : stringify(toJson(value));
 }
 
 /** Whether an encoded value is a scalar that fits `shortJson`. Decoding it is faster than converting it in steps. */
@@ -38,19 +45,34 @@ export function isShortScalar(value: EncodedValue): boolean {
   return !value.isNested && value.encoded.length <= STEP_CHARACTERS - ITEM_CHARACTERS;
 }
 
-/** Subtracts the approximate length of a value's JSON from `room`. Stops as soon as the result is negative. */
-function roomAfter(value: unknown, room: number): number {
-  let left = room - ITEM_CHARACTERS;
-  if (typeof value === 'string' || isBytes(value)) return left - value.length;
-  if (typeof value !== 'object' || value === null) return left;
-  // The JSON length of a generator or an encoded value is unknown until it has been converted.
-  if (isSteps(value) || EncodedValue.is(value)) return NO_ROOM;
-  if (!Array.isArray(value) && namesOf(value).length * ITEM_CHARACTERS > left) return NO_ROOM;
-  for (const item of Array.isArray(value) ? value : Object.values(value)) {
-    if (left < 0) break;
-    left = roomAfter(item, left);
+/** One walk through a value, which ends as soon as its JSON is too long for one step. */
+class Survey {
+  /** Whether `JSON.stringify` alone is right: the value has no special form, and no number that it would change. */
+  isPlain = true;
+  #room = STEP_CHARACTERS;
+
+  fits(value: unknown): boolean {
+    this.#room -= ITEM_CHARACTERS;
+    if (typeof value === 'string') this.#room -= value.length;
+    else if (typeof value === 'number') this.isPlain &&= Number.isFinite(value) && !Object.is(value, -0);
+    else if (Array.isArray(value)) {
+      for (let i = 0; i < value.length; i++) if (!this.fits(value[i])) return false;
+    } else if (typeof value === 'object' && value !== null) return this.#fitsObject(value);
+    return this.#room >= 0;
   }
-  return left;
+
+  #fitsObject(object: object): boolean {
+    if (Object.getPrototypeOf(object) !== Object.prototype) {
+      this.isPlain = false;
+      if (isBytes(object)) return (this.#room -= object.length) >= 0;
+      // The JSON length of a generator or an encoded value is unknown until it has been converted.
+      if (isSteps(object) || EncodedValue.is(object)) return false;
+    }
+    const names = namesOf(object);
+    if (names.length * ITEM_CHARACTERS > this.#room) return false;
+    if (isAmbiguous(names)) this.isPlain = false;
+    return Object.values(object).every((field) => this.fits(field));
+  }
 }
 
 /**
@@ -66,8 +88,7 @@ export function encodeJson(memory: ConnectionMemory, value: unknown, isMap = fal
 export function jsonAttempt(memory: ConnectionMemory, value: unknown, isMap = false): Attempt<Pieces> {
   const encoder = new JsonEncoder();
   const lowerBoundBytes = knownBytes(value);
-  const fields = isMap ? itemsOf(value as EncodedValue) : undefined;
-  const steps = fields === undefined ? encoder.encode(value) : encoder.encodeFields(fields);
+  const steps = encoder.encode(value, isMap);
   return {
     steps: memory.countSteps('an HTTP answer', () => encoder.size, steps),
     bytes: () => Math.max(lowerBoundBytes, encoder.size),
@@ -76,7 +97,8 @@ export function jsonAttempt(memory: ConnectionMemory, value: unknown, isMap = fa
 
 /** Encodes one result. JSON accumulates in `#unflushed`, and `#flush` moves it to `#pieces` as UTF-8 bytes. */
 class JsonEncoder {
-  readonly #pieces = new PieceWriter();
+  readonly #pieces: Uint8Array[] = [];
+  #piecesBytes = 0;
   #unflushed = '';
   /**
    * The length of the large value that is being encoded. It counts towards `size`, because the encoder may hold the
@@ -85,45 +107,18 @@ class JsonEncoder {
   #valueBytes = 0;
 
   /** Errors: VALUE_TOO_LARGE, and those of the value's own steps. */
-  *encode(value: unknown): Steps<Pieces> {
-    yield* this.#writeValue(value);
-    return this.#finish();
-  }
-
-  /** Encodes names and values as one object. Errors: as `encode`. */
-  *encodeFields(pairs: Iterable<unknown>): Steps<Pieces> {
-    let isFirst = true;
-    // An object is ambiguous if `$bytes` or `$object` is its only field. So hold back a first field with such a name.
-    // If a second field follows, both are written normally. Otherwise `#writeObject` escapes the object at the end.
-    let ambiguousFirst: readonly [string, unknown] | undefined;
-    for (const pair of pairs) {
-      const [name, value] = openValue(pair) as readonly unknown[];
-      const field = [openValue(name) as string, value] as const;
-      if (ambiguousFirst !== undefined) yield* this.#writeField('{', ambiguousFirst);
-      ambiguousFirst = isFirst && isAmbiguous([field[0]]) ? field : undefined;
-      if (ambiguousFirst === undefined) yield* this.#writeField(isFirst ? '{' : ',', field);
-      isFirst = false;
-    }
-    if (ambiguousFirst !== undefined) yield* this.#writeObject(Object.fromEntries([ambiguousFirst]));
-    else this.#addText(isFirst ? '{}' : '}');
-    return this.#finish();
-  }
-
-  *#writeField(separator: string, [name, value]: readonly [string, unknown]): Steps<void> {
-    this.#addText(`${separator}${JSON.stringify(name)}:`);
-    yield* this.#writeValue(value);
-  }
-
-  /** Ends the text with a line break, for terminals. */
-  #finish(): Pieces {
+  *encode(value: unknown, isMap: boolean): Steps<Pieces> {
+    yield* isMap ? this.#writeEncoded(value as EncodedValue, isMap) : this.#writeValue(value);
+    // Ends the text with a line break, for terminals.
     this.#addText('\n');
     this.#flush();
-    return this.#pieces.take();
+    this.#piecesBytes = 0;
+    return this.#pieces.splice(0);
   }
 
   /** Bytes that the encoder holds. */
   get size(): number {
-    return this.#pieces.size + this.#unflushed.length + this.#valueBytes;
+    return this.#piecesBytes + this.#unflushed.length + this.#valueBytes;
   }
 
   *#writeValue(value: unknown): Steps<void> {
@@ -142,16 +137,17 @@ class JsonEncoder {
       yield* this.#writeItems(value, /* isFirst */ true);
       this.#addText(']');
     } else yield* this.#writeObject(value as Readonly<Record<string, unknown>>);
-    if (this.#unflushed.length < FLUSHED_CHARACTERS) return;
-    this.#flush();
-    yield;
+    if (this.#flushIfLong()) yield;
   }
 
-  *#writeEncoded(value: EncodedValue): Steps<void> {
-    this.#flush();
+  *#writeEncoded(value: EncodedValue, isMap = false): Steps<void> {
     this.#valueBytes = value.encoded.length;
-    for (const piece of jsonPieces(value)) {
-      this.#addBytes(piece);
+    for (const piece of jsonPieces(value, isMap)) {
+      if (piece.length < OWN_PIECE_BYTES) this.#addText(strictText(piece));
+      else {
+        this.#flush();
+        this.#addPiece(piece);
+      }
       yield;
     }
     this.#valueBytes = 0;
@@ -166,7 +162,8 @@ class JsonEncoder {
     let separator = '';
     for (const name of names) {
       if (fields[name] === undefined) continue;
-      yield* this.#writeField(separator, [name, fields[name]]);
+      this.#addText(`${separator}${JSON.stringify(name)}:`);
+      yield* this.#writeValue(fields[name]);
       separator = ',';
     }
     this.#addText(isWrapped ? '}}' : '}');
@@ -174,9 +171,18 @@ class JsonEncoder {
 
   /** Encodes the items of a list, or of a part of it. @param isFirst whether the list has no items before these */
   *#writeItems(items: readonly unknown[], isFirst: boolean): Steps<void> {
-    for (const [i, item] of items.entries()) {
-      if (i > 0 || !isFirst) this.#addText(',');
-      yield* this.#writeValue(item);
+    for (let from = 0; from < items.length; from += ITEMS_PER_STEP) {
+      const group = items.slice(from, from + ITEMS_PER_STEP);
+      if (from > 0 || !isFirst) this.#addText(',');
+      // One call of `JSON.stringify` for the whole group, without its brackets.
+      const short = shortJson(group)?.slice(1, -1);
+      if (short !== undefined) this.#addText(short);
+      else
+        for (const [i, item] of group.entries()) {
+          if (i > 0) this.#addText(',');
+          yield* this.#writeValue(item);
+        }
+      if (this.#flushIfLong()) yield;
     }
   }
 
@@ -213,16 +219,23 @@ class JsonEncoder {
     this.#unflushed += text;
   }
 
+  /** Returns whether it has flushed, after which the caller pauses. */
+  #flushIfLong(): boolean {
+    const isLong = this.#unflushed.length >= FLUSHED_CHARACTERS;
+    if (isLong) this.#flush();
+    return isLong;
+  }
+
   /** Adds the text so far to the pieces. Errors: VALUE_TOO_LARGE. */
   #flush(): void {
-    this.#addBytes(Buffer.from(this.#unflushed));
+    if (this.#unflushed !== '') this.#addPiece(utf8(this.#unflushed));
     this.#unflushed = '';
   }
 
   /** Errors: VALUE_TOO_LARGE. */
-  #addBytes(bytes: Uint8Array): void {
-    this.#pieces.add([bytes]);
-    if (this.#pieces.writer.length >= PIECE_BYTES) this.#pieces.endPiece();
-    checkAnswer(this.#pieces.size);
+  #addPiece(piece: Uint8Array): void {
+    this.#pieces.push(piece);
+    this.#piecesBytes += piece.length;
+    checkAnswer(this.#piecesBytes);
   }
 }

@@ -14,7 +14,7 @@ import type { ConnectionMemory } from '../../memory/connection-memory.js';
 import { PIECE_BYTES } from '../../runtime/private-apis/node/unread-body.js';
 
 const BYTES_TYPE = 'application/octet-stream';
-const BYTE_ORDER_MARK = '\u{feff}';
+const BYTE_ORDER_MARK = 0xefbbbf;
 /** Up to this length, `JSON.parse` is used. It then takes less than a millisecond, even for deeply nested values. */
 const SHORT_CHARACTERS = 1 << 10;
 /**
@@ -48,39 +48,48 @@ export function readBody(request: IncomingMessage, connectionMemory: ConnectionM
   const length = Number(request.headers['content-length'] ?? 0);
   const isEmpty = length === 0 && request.headers['transfer-encoding'] === undefined;
   if (isEmpty) return Promise.resolve(Buffer.alloc(0));
-  let bytes = 0;
-  let parts: Buffer[] = [];
-  const keep = (part: Buffer): void => {
-    bytes += part.length;
-    parts.push(part);
-  };
-  const body = new Promise<Buffer>((resolve, reject) => {
-    const rejectAsTooLarge = (): void =>
-      reject(new MerganserError('MESSAGE_TOO_LARGE', `a body may have at most ${MAX_BODY_BYTES} bytes`));
-    if (length > MAX_BODY_BYTES) return rejectAsTooLarge();
-    request.on('data', keep);
-    request.on('data', () => {
-      if (bytes > MAX_BODY_BYTES) rejectAsTooLarge();
-    });
-    request.once('end', () => {
-      // Remove the listeners, which would keep the body in memory while a durable write waits for replication.
-      request.removeAllListeners('data');
-      resolve(Buffer.concat(parts));
-    });
-    request.once('close', () =>
-      reject(new MerganserError('DISCONNECTED', 'the client closed the connection before the end of its request')),
-    );
+  if (length > MAX_BODY_BYTES) return Promise.reject(tooLarge());
+  return new Promise((resolve, reject) => {
+    let bytes = 0;
+    /** Undefined after a failure. */
+    let parts: Buffer[] | undefined = [];
+    let stopCounting: (() => void) | undefined;
+    // Discards the rest of the body, but keeps reading it: many clients read the answer only after they have sent
+    // everything.
+    const fail = (error: MerganserError): void => {
+      stopCounting?.();
+      parts = undefined;
+      reject(error);
+    };
+    const keep = (part: Buffer): void => {
+      if (parts === undefined) return;
+      bytes += part.length;
+      parts.push(part);
+      if (bytes > MAX_BODY_BYTES) return fail(tooLarge());
+      // Only an unfinished body stays long enough to be measured. PIECE_BYTES is the overhead of one buffer.
+      if (bytes === length) return;
+      stopCounting ??= connectionMemory.add({
+        purpose: 'clients',
+        name: `a request of ${request.socket.remoteAddress}`,
+        usedBytes: () => bytes + PIECE_BYTES * (parts?.length ?? 0),
+        release: fail,
+      });
+    };
+    const end = (): void => {
+      if (parts === undefined) return;
+      stopCounting?.();
+      // The listeners would keep the body in memory while a durable write waits for replication.
+      request.off('data', keep).off('end', end).off('close', abort);
+      resolve(parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts));
+    };
+    const abort = (): void =>
+      fail(new MerganserError('DISCONNECTED', 'the client closed the connection before the end of its request'));
+    request.on('data', keep).on('end', end).on('close', abort);
   });
-  // Charge the buffers to the budget until `body` settles. PIECE_BYTES is the overhead of one buffer.
-  return connectionMemory
-    .countDuring(`a request of ${request.socket.remoteAddress}`, () => bytes + PIECE_BYTES * parts.length, body)
-    .catch((error: unknown) => {
-      // Discard the rest of the body, but keep reading it: many clients read the answer only after they have sent
-      // everything.
-      request.off('data', keep);
-      parts = [];
-      throw error;
-    });
+}
+
+function tooLarge(): MerganserError {
+  return new MerganserError('MESSAGE_TOO_LARGE', `a body may have at most ${MAX_BODY_BYTES} bytes`);
 }
 
 /**
@@ -95,23 +104,24 @@ export function bodyValue(body: Buffer, contentType = ''): unknown {
   if (contentType.toLowerCase().startsWith(BYTES_TYPE)) return new Uint8Array(body);
   if (body.length === 0) return undefined;
   if (!isUtf8(body)) throw new MerganserError('BAD_ARGUMENT', `the body is not UTF-8; send bytes as ${BYTES_TYPE}`);
-  const text = body.toString();
-  return parseJson(text.startsWith(BYTE_ORDER_MARK) ? text.slice(1) : text);
+  return parseJson(body.length >= 3 && body.readUIntBE(0, 3) === BYTE_ORDER_MARK ? body.subarray(3) : body);
 }
 
-function parseJson(text: string): unknown {
-  if (text.length <= SHORT_CHARACTERS && !NEEDS_STRICT_PARSER.test(text)) {
+function parseJson(bytes: Buffer): unknown {
+  // A character has up to three bytes.
+  const text = bytes.length <= 3 * SHORT_CHARACTERS ? bytes.toString() : undefined;
+  if (text !== undefined && text.length <= SHORT_CHARACTERS && !NEEDS_STRICT_PARSER.test(text)) {
     try {
       return JSON.parse(text);
     } catch {
       // Fall through to `parseStrictly`, because its error reports the position of the mistake.
     }
   }
-  return parseStrictly(text);
+  return parseStrictly(bytes);
 }
 
 /** Parses JSON in steps, directly into the store's binary encoding (an `EncodedValue`). */
-function* parseStrictly(text: string): Steps<unknown> {
+function* parseStrictly(text: Buffer): Steps<unknown> {
   try {
     return yield* parseJsonInSteps(text);
   } catch (error) {

@@ -109,9 +109,9 @@ export class ValueAnswers {
     }
     if (value === undefined) throw new MerganserError('NOT_FOUND', `nothing exists at ${url}`);
     if (isBinary && form === '-bytes') return sendOrPrepareBytes(response, value, headers);
-    // The entries of a map arrive as encoded pairs, which only the stepwise encoder turns into a JSON object.
+    // The entries of a map arrive as encoded pairs, which become a JSON object.
     const isMap = customRead === undefined && operation.code === Op.map.entries;
-    const json = isMap ? undefined : shortJson(value);
+    const json = shortJson(value, isMap);
     if (json === undefined) return prepareLongJson(response, jsonAttempt(this.#memory, value, isMap), headers);
     const body = `${json}\n`;
     send(response, body, JSON_TYPE, headers);
@@ -168,35 +168,46 @@ function sendOrPrepareBytes(
   return singleStepAttempt(bytes.length, () => send(response, bytes, BYTES_TYPE, headers));
 }
 
+// The generators below are not nested in their callers: V8 would create a new prototype for each request.
+
 function prepareText(response: ServerResponse, reading: Steps<unknown>, form: TextForm): Attempt<void> {
-  let text = '';
-  function* steps(): Steps<void> {
-    text = form.textOf(yield* reading);
-    // Lets `ReadPace` count a long answer before it is sent.
-    yield;
-    send(response, text, form.type, HEADERS.slice());
-  }
-  return { steps: steps(), bytes: () => text.length };
+  const answer = { text: '' };
+  return { steps: readAndSendText(response, reading, form, answer), bytes: () => answer.text.length };
+}
+
+function* readAndSendText(
+  response: ServerResponse,
+  reading: Steps<unknown>,
+  form: TextForm,
+  answer: { text: string },
+): Steps<void> {
+  answer.text = form.textOf(yield* reading);
+  // Lets `ReadPace` count a long answer before it is sent.
+  yield;
+  send(response, answer.text, form.type, HEADERS.slice());
 }
 
 /** Wraps `work` as an attempt with an answer of a known size. The attempt pauses once, and then does all its work. */
 function singleStepAttempt(bytes: number, work: () => void): Attempt<void> {
-  function* steps(): Steps<void> {
-    yield;
-    work();
-  }
-  return { steps: steps(), bytes: () => bytes };
+  return { steps: afterPause(work), bytes: () => bytes };
+}
+
+function* afterPause(work: () => void): Steps<void> {
+  yield;
+  work();
 }
 
 /**
  * Extends `encoding` with a last step that sends the JSON. Nothing is sent earlier, so the attempt can be discarded.
  */
 function prepareLongJson(response: ServerResponse, encoding: Attempt<Pieces>, headers: HeaderList): Attempt<void> {
-  function* steps(): Steps<void> {
-    const pieces = yield* encoding.steps;
-    response.writeHead(200, [...headers, 'content-type', JSON_TYPE, 'content-length', `${totalLength(pieces)}`]);
-    for (const piece of pieces) response.write(piece);
-    response.end();
-  }
-  return { ...encoding, steps: steps() };
+  return { ...encoding, steps: encodeAndSend(response, encoding.steps, headers) };
+}
+
+function* encodeAndSend(response: ServerResponse, encoding: Steps<Pieces>, headers: HeaderList): Steps<void> {
+  const pieces = yield* encoding;
+  if (pieces.length === 1) return send(response, pieces[0] as Uint8Array, JSON_TYPE, headers);
+  response.writeHead(200, [...headers, 'content-type', JSON_TYPE, 'content-length', `${totalLength(pieces)}`]);
+  for (const piece of pieces) response.write(piece);
+  response.end();
 }

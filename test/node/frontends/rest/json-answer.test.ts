@@ -40,3 +40,14 @@ it('a text of some kilobytes is answered in one step, and a longer one in many',
   }
   expect(stepwiseAnswers).toEqual([0, 1]);
 });
+
+it('a small map, list or range is answered in one step', async () => {
+  const node = await aNode({ region: 'us' });
+  const http = httpTo(urlOf(node));
+  node.store.map('m').set('a', [1]);
+  node.store.list('l').append({ b: 2 });
+  const countSteps = vi.spyOn(ConnectionMemory.prototype, 'countSteps').mockClear();
+  const answers = await Promise.all(['maps/m', 'lists/l', 'lists/l?range=0&to=1'].map((at) => http(`GET /v1/${at}`)));
+  expect(answers.map(({ json }) => json)).toMatchObject([{ a: [1] }, [{ b: 2 }], [{ value: { b: 2 } }]]);
+  expect(countSteps).not.toHaveBeenCalled();
+});
