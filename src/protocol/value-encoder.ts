@@ -49,7 +49,8 @@ export class ValueEncoder {
   /** Encodes any value: at once if it is small, otherwise item by item. An `EncodedValue` already has its bytes. */
   *#any(value: unknown): Steps<void> {
     if (EncodedValue.is(value)) this.#out.add([value.encoded]);
-    else if (isSmall(value)) this.#out.writer.anyUpTo(value, MAX_ANSWER_BYTES);
+    else if (isScalar(value) || workOf(value, ITEMS_PER_STEP) <= ITEMS_PER_STEP)
+      this.#out.writer.anyUpTo(value, MAX_ANSWER_BYTES);
     else if (isSteps(value)) yield* this.#computed(value);
     else if (Array.isArray(value)) {
       this.#out.writer.array(value.length);
@@ -67,9 +68,10 @@ export class ValueEncoder {
   /** Encodes items one after the other, and pauses after about ITEMS_PER_STEP small items. */
   *#items(items: readonly unknown[]): Steps<void> {
     for (const item of items) {
-      if (isSmall(item)) this.#out.writer.anyUpTo(item, MAX_ANSWER_BYTES);
+      const work = workOf(item, ITEMS_PER_STEP);
+      if (work <= ITEMS_PER_STEP) this.#out.writer.anyUpTo(item, MAX_ANSWER_BYTES);
       else yield* this.#any(item);
-      this.#untilPause -= countItems(item) + bytesOf(item) / BYTES_PER_ITEM;
+      this.#untilPause -= work <= ITEMS_PER_STEP ? work : 1 + bytesOf(item) / BYTES_PER_ITEM;
       if (this.#untilPause > 0) continue;
       this.#untilPause = ITEMS_PER_STEP;
       this.#checkSizeAndSplit();
@@ -112,21 +114,23 @@ export class ValueEncoder {
   }
 }
 
-/** Whether a value can be encoded without a pause: a scalar, or a short array or object of scalars. */
-function isSmall(value: unknown): boolean {
-  if (isScalar(value)) return true;
-  if (EncodedValue.is(value)) return false;
-  const isList = Array.isArray(value);
-  if (!isList && isSteps(value)) return false;
-  if (isList) return value.length <= ITEMS_PER_STEP && value.every(isScalar);
+/**
+ * The work of encoding a value at once, counted in small items. The count ends as soon as it exceeds `max`. It is
+ * infinite if the value contains a generator or an `EncodedValue`, which only the generators above can write.
+ */
+function workOf(value: unknown, max: number): number {
+  if (typeof value === 'string') return 1 + value.length / BYTES_PER_ITEM;
+  if (isScalar(value)) return 1;
+  let work = 1;
+  if (Array.isArray(value)) {
+    for (let i = 0; i < value.length && work <= max; i++) work += workOf(value[i], max - work);
+    return work;
+  }
+  if (EncodedValue.is(value) || isSteps(value)) return Number.POSITIVE_INFINITY;
   const names = namesOf(value as object);
-  return names.length <= ITEMS_PER_STEP && names.every((name) => isScalar((value as Fields)[name]));
-}
-
-/** Number of values that are encoded for an item: itself, and its own elements or fields. */
-function countItems(item: unknown): number {
-  if (isScalar(item) || EncodedValue.is(item)) return 1;
-  return 1 + (Array.isArray(item) ? item.length : namesOf(item as object).length);
+  for (let i = 0; i < names.length && work <= max; i++)
+    work += workOf((value as Fields)[names[i] as string], max - work);
+  return work;
 }
 
 /** The length of a string or an `EncodedValue`, as an estimate of the cost of copying it; 0 for other items. */
