@@ -78,7 +78,8 @@ function decodePart(text: string): string {
  * Removes a parameter that is on or off, and returns whether it is on: `?watch`, `?watch=true`. Errors: BAD_ARGUMENT.
  */
 export function takeSwitch(parameters: Parameters, name: string): boolean {
-  const text = parameters.get(name) ?? 'false';
+  const text = parameters.get(name);
+  if (text === undefined) return false;
   parameters.delete(name);
   if (['', 'true', '1'].includes(text)) return true;
   if (['false', '0'].includes(text)) return false;
@@ -90,7 +91,9 @@ export function takeSwitch(parameters: Parameters, name: string): boolean {
  * undefined if it is off. Errors: BAD_ARGUMENT.
  */
 export function takeWatch(parameters: Parameters): number | undefined {
-  const ms = parseDuration(parameters.get('watch') ?? '');
+  const text = parameters.get('watch');
+  if (text === undefined) return undefined;
+  const ms = parseDuration(text);
   if (ms === undefined) return takeSwitch(parameters, 'watch') ? 0 : undefined;
   parameters.delete('watch');
   return ms;
@@ -120,6 +123,7 @@ export function parametersIn(query: string): Parameters {
  * @param known the parameters that the request can have, for the error
  */
 export function refuseParameters(parameters: Parameters, known: readonly string[]): void {
+  if (parameters.size === 0) return;
   // `checkKnown` throws for every name that is not listed. Take the remaining parameters off the list, because they are
   // wrong even if their names are known. Example: an operand that was given twice.
   const others = known.filter((name) => !parameters.has(name));

@@ -14,7 +14,7 @@ const CHECK_MS = 5_000;
 /** Must be called when the node begins to execute a request. */
 export function requireMinimumRate(request: IncomingMessage): void {
   const { headers, socket } = request;
-  if (headers['content-length'] === undefined && headers['transfer-encoding'] === undefined) return;
+  if ((headers['content-length'] ?? '0') === '0' && headers['transfer-encoding'] === undefined) return;
   let targetBytesRead = socket.bytesRead + PROGRESS_BYTES;
   let waitedMs = 0;
   const check = (): void => {

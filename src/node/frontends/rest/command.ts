@@ -171,17 +171,21 @@ function namedWriteCommand(type: TypeResource, address: Address, body: unknown):
   const { writes = {} } = type.methods;
   // A long body is still in the store's binary encoding. Decode only its top level, to get at the fields.
   const operandsByName = openValue(body);
-  const named = new Map(isPlainObject(operandsByName) ? Object.entries(operandsByName) : []);
-  const name = [...named.keys()].find((field) => Object.hasOwn(writes, field));
+  const fields = isPlainObject(operandsByName) ? operandsByName : {};
+  const names = Object.keys(fields);
+  const name = names.find((field) => Object.hasOwn(writes, field));
   if (name === undefined)
     throw wrongArgument(`the body must be {"METHOD": OPERAND}, with one of ${listWriteNames(type)}`, body);
-  const unnamed = named.get(name);
-  named.delete(name);
+  const unnamed = fields[name];
+  const named = new Map<string, unknown>();
+  for (const field of names) if (field !== name) named.set(field, fields[field]);
   const method = writes[name] as Method;
   const operands = operandsOf(method, { element: address.element, unnamed, named, convert: operandFromBody });
   // Refuse unknown fields that are left in `named`. The first operand has no field of its own, so skip its name.
-  const validNames = namesOf(method).slice(1);
-  checkKnown(Object.fromEntries(named), Object.fromEntries(validNames.map((valid) => [valid, true])), 'operand');
+  if (named.size > 0) {
+    const validNames = namesOf(method).slice(1);
+    checkKnown(Object.fromEntries(named), Object.fromEntries(validNames.map((valid) => [valid, true])), 'operand');
+  }
   return commandOf(type, address, method, operands);
 }
 
@@ -256,6 +260,7 @@ function settingsIn(
 
 /** Removes the parameters of an expiry, and returns them as options. Errors: BAD_ARGUMENT. */
 export function expiryIn(parameters: Address['parameters']): ExpiryOptions | undefined {
+  if (parameters.size === 0) return undefined;
   const [ttl, expireAt] = ['ttl', 'expireAt'].map((name) => {
     const text = parameters.get(name);
     parameters.delete(name);
