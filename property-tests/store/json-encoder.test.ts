@@ -59,7 +59,7 @@ test('an encoded value becomes the JSON text that JSON.stringify returns', async
 });
 
 test('pairs become the object with these fields, whatever the lengths of their texts', async () => {
-  const length = fc.constantFrom(1, 170, 1023, 1024, 12_287, 12_288, 70_000);
+  const length = fc.constantFrom(1, 170, 1023, 1024, 6143, 6144, 70_000);
   const text = fc.tuple(fc.constantFrom('a', '\0', 'é"🦆'), length).map(([part, count]) => part.repeat(count));
   const value = fc.oneof(text, fc.constantFrom(1.5, Infinity, null, new Uint8Array(2), [{ [BYTES]: 1 }]));
   const pair = fc.tuple(fc.oneof(text, fc.constantFrom(BYTES, OBJECT, '$é')), value);

@@ -22,7 +22,7 @@ import { fromUtf8, isWellFormed } from '../text.js';
 import { BYTES, bytesIn, OBJECT } from './json-value.js';
 
 /** Bytes that a pass reads before it may pause. */
-const STEP_BYTES = 4 << 10;
+const STEP_BYTES = 2 << 10;
 /** An integer with fewer digits is always exact as a JavaScript number. */
 const LONG_DIGITS = 16;
 const LONG_INTEGER = /^-?\d{16,}$/;

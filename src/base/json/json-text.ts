@@ -19,7 +19,7 @@ import { charCodeAt, fromUtf8, utf8 } from '../text.js';
 import { BYTES, EncodedJson, isAmbiguous, OBJECT, toJson } from './json-value.js';
 
 /** A piece ends once it has this length. */
-const STEP_BYTES = 12 << 10;
+const STEP_BYTES = 6 << 10;
 /** The part of a byte array that is translated at once. A multiple of three, which base64 encodes together. */
 const BASE64_BYTES = 3 << 10;
 /** The same for a string, which is several times faster. */

@@ -280,7 +280,7 @@ describe('while a client operates on a large key, another one waits for at most 
     node.store.register('key').set({ pairs });
     node.store.collection('jobs').set('1', { pairs });
     // The entity tag is a hash of all bytes, each of which is much less work than another block.
-    vi.spyOn(engineOf(node.store), 'version').mockReturnValue('1');
+    vi.spyOn(engineOf(node.store).commands, 'recentVersion').mockReturnValue('1');
     const other = await aSocket(urlOf(node), 'a-session-of-the-other-client');
     pace.stepsPerTurn = 3;
     const request = async (): Promise<void> => {
