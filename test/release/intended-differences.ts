@@ -216,4 +216,14 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     before: /^(list|stream|quantiles|top) /,
     now: /^(list|stream|quantiles|top) |^absent$/,
   },
+  {
+    issue: 'BX',
+    corrects: 'nothing: in both releases, the phase of a timer decides whether rights move between two cuts',
+    what: 'refusal',
+    needs: [/^await cut\(/, /decrement/],
+    steps: 2,
+    without: /^(?!await)/,
+    before: /^accepted$/,
+    now: /^INSUFFICIENT_RIGHTS$/,
+  },
 ];
