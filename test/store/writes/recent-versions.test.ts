@@ -2,6 +2,7 @@ import { expect, it, vi } from 'vitest';
 import { MAX_VERSIONED_BYTES, MAX_VERSIONED_ELEMENTS } from '../../../src/base/limits.js';
 import { register } from '../../../src/crdt/register/register.js';
 import { Engine } from '../../../src/store/engine.js';
+import { pair } from '../../sync/lab.js';
 
 /** A verifying store would compute each version again. */
 const aStore = () => new Engine({ node: 'a', incarnation: 1, clock: () => 1_700_000_000_000, verifies: false });
@@ -44,4 +45,22 @@ it('a value that is too large for a version is hashed only once', () => {
     [undefined, 1],
     [undefined, 0],
   ]);
+});
+
+it('a field that returns while another one expires gives the map a new version', () => {
+  const { lab, a, b } = pair();
+  for (const field of ['renewed', 'brief', 'latest']) {
+    a.store.map('k').set(field, 1);
+    if (field !== 'latest') a.store.map('k').expire(field, field === 'renewed' ? 1000 : 2000);
+    lab.run(100);
+  }
+  lab.hold(b, a, true);
+  b.store.map('k').persist('renewed');
+  lab.run(1200);
+  expect(a.store.map('k').fields()).toEqual(['brief', 'latest']);
+  const before = a.store.commands.recentVersion('k');
+  lab.hold(b, a, false);
+  lab.run(1000);
+  expect(a.store.map('k').fields()).toEqual(['latest', 'renewed']);
+  expect(a.store.commands.recentVersion('k')).not.toBe(before);
 });
