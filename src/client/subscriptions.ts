@@ -7,7 +7,7 @@ import { MerganserError } from '../base/error.js';
 import { MAX_SUBSCRIPTIONS } from '../base/limits.js';
 import { asError } from './emitter.js';
 import { limitCall, type SubscriptionSettings } from './call-options.js';
-import type { PatchedList } from '../protocol/list-patch.js';
+import type { Patched } from '../protocol/answer.js';
 import type { Operation } from '../protocol/operands.js';
 import type { Target } from './target.js';
 
@@ -25,7 +25,7 @@ export interface Subscription {
   turn: number;
   settings?: SubscriptionSettings;
   /** The last value, if patches may follow it. */
-  list?: PatchedList | undefined;
+  list?: Patched | undefined;
   /** Whether it has ended. */
   isCancelled?: boolean;
   /** Whether the outbox has ever sent the subscription. If not, ending it needs no unsubscribe. */
@@ -108,7 +108,7 @@ export class SubscriptionTable {
     if (list !== undefined) this.deliver(id, list.values, list);
   }
 
-  deliver(id: number, value: unknown, list?: PatchedList): void {
+  deliver(id: number, value: unknown, list?: Patched): void {
     const subscription = this.#subscriptions.get(id);
     if (subscription === undefined) return;
     subscription.list = list;

@@ -23,9 +23,10 @@ import { truncate } from '../base/text.js';
 import { EncodedValue } from '../base/encoded-value.js';
 import { type ErrorCode, MerganserError } from '../base/error.js';
 import { MAX_ANSWER_BYTES, MAX_NAME_BYTES, MAX_ERROR_BYTES } from '../base/limits.js';
-import { PIECE_BYTES, type Pieces, PieceWriter } from './pieces.js';
+import { PIECE_BYTES, type Pieces, PieceWriter, totalLength } from './pieces.js';
 import { checkAnswer } from './value-encoder.js';
 import { PatchedList } from './list-patch.js';
+import { PatchedDoc } from './doc-patch.js';
 
 // The first byte of each answer. `NodeMessageHandler` explains them.
 const WELCOME = 1;
@@ -51,6 +52,7 @@ const SUBSCRIPTION_PATCH = 19;
 const RECEIPT_WANTED = 20;
 const UNREACHABLE = 21;
 const TOKEN_EXPIRES = 24;
+const SUBSCRIPTION_DOC = 25;
 
 /** The level in FEATURES. `featureLevelOf` in methods.ts lists the operations that need more than the oldest level. */
 export const FEATURE_LEVEL = 5;
@@ -92,6 +94,8 @@ export interface Welcome {
   readonly failures: readonly FailedRun[];
 }
 
+export type Patched = PatchedList | PatchedDoc;
+
 /** The client's handler for node messages. */
 export interface NodeMessageHandler {
   welcome(welcome: Welcome): void;
@@ -103,8 +107,8 @@ export interface NodeMessageHandler {
   readDone(id: number, value: unknown): void;
   readFailed(id: number, code: string, message: string): void;
   subscriptionValue(subscription: number, value: unknown): void;
-  /** Like `subscriptionValue`, for a list that patches may follow. */
-  subscriptionList(subscription: number, list: PatchedList): void;
+  /** Like `subscriptionValue`, for a list or a doc that patches may follow. */
+  subscriptionList(subscription: number, list: Patched): void;
   subscriptionPatch(subscription: number, patch: Uint8Array): void;
   /** The node sends no further changes until the client confirms that its listeners have handled these. */
   receiptWanted(): void;
@@ -218,6 +222,14 @@ export class AnswerWriter {
   subscriptionValue(subscription: number, value: Pieces, isPatchable = false): void {
     this.#writer.byte(isPatchable ? SUBSCRIPTION_LIST : SUBSCRIPTION_VALUE);
     this.#writer.uint(subscription);
+    this.#out.add(value);
+  }
+
+  /** Like `subscriptionValue`, for a doc that patches may follow. Only for a client whose hello asks for them. */
+  subscriptionDoc(subscription: number, value: Pieces): void {
+    this.#writer.byte(SUBSCRIPTION_DOC);
+    this.#writer.uint(subscription);
+    this.#writer.uint(totalLength(value));
     this.#out.add(value);
   }
 
@@ -380,6 +392,8 @@ function readAnswer(reader: Reader, handler: NodeMessageHandler): void {
       return handler.subscriptionValue(reader.uint(), reader.any());
     case SUBSCRIPTION_LIST:
       return handler.subscriptionList(reader.uint(), new PatchedList(reader));
+    case SUBSCRIPTION_DOC:
+      return handler.subscriptionList(reader.uint(), new PatchedDoc(reader.bytes(reader.left)));
     case SUBSCRIPTION_PATCH:
       return handler.subscriptionPatch(reader.uint(), reader.bytes(reader.left));
     case RECEIPT_WANTED:

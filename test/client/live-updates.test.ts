@@ -133,6 +133,28 @@ describe.each([
   });
 });
 
+it('an edit of a long doc takes less than 100 bytes, and the listener may modify what it gets', async () => {
+  const node = await aNode();
+  const meter = await aMeter(node);
+  const doc = node.store.doc('k');
+  doc.transact((page) => {
+    page.getText('body').insert(0, 'word '.repeat(10_000));
+    page.getMap('files').set('logo', Uint8Array.of(1, 2));
+  });
+  const values = [];
+  (await aClient(meter.url)).doc('k').subscribe((value) => {
+    values.push(structuredClone(value));
+    value.files.logo.fill(0);
+    value.files.spoilt = true;
+  });
+  await expect.poll(() => values.length).toBe(1);
+  meter.bytes = 0;
+  doc.transact((page) => page.getText('body').insert(30_000, 'new '));
+  await expect.poll(() => values.length).toBe(2);
+  expect(meter.bytes).toBeLessThan(100);
+  expect(values[1]).toEqual(doc.toJSON());
+});
+
 it('a presence reports who has joined, changed and left', async () => {
   const node = await aNode({ region: 'us', node: 'us-1' });
   const agents = node.store.presence('agents');

@@ -2,6 +2,7 @@
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import * as Y from 'yjs';
 import { PROGRAM } from '../../src/node/assembly/server-process.js';
 import { freePort } from '../processes/free-port.js';
 import { RegionProcess } from '../processes/region-process.js';
@@ -94,5 +95,20 @@ describe.each(['1', '4'])('with --partitions %s, a node', (partitions) => {
     await Promise.all([db.gauge('lines').set(3), db.presence('desks').join('eve', {})]);
     expect([await db.gauge('lines').value(), await db.presence('desks').count()]).toEqual([3, 1]);
     await expect(db.set('calls').add('x')).rejects.toMatchObject({ code: 'TYPE_CONFLICT' });
+  });
+
+  it.each([
+    ['node', () => PREVIOUS_PROGRAM, aClient],
+    ['SDK', () => PROGRAM, aPreviousClient],
+  ])('lets a long doc be followed with the %s of the previous release', async (_, program, connect) => {
+    const db = await connect((await aServer(program())).url);
+    const draft = new Y.Doc();
+    let shown;
+    db.doc('notes').subscribe((value) => (shown = value));
+    for (const text of ['word '.repeat(2000), 'first ', 'second ']) {
+      draft.getText('body').insert(0, text);
+      await db.doc('notes').apply(Y.encodeStateAsUpdate(draft));
+      await expect.poll(() => shown).toEqual(draft.toJSON());
+    }
   });
 });

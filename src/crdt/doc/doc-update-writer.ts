@@ -41,6 +41,10 @@ export function rootOf(doc: Y.Doc, name: string): Y.Item['parent'] {
   return root;
 }
 
+export function nameOfRoot(root: Y.AbstractType<unknown>): string {
+  return ROOT_NAMES.get(root) ?? Y.findRootTypeKey(root);
+}
+
 /**
  * Yields the operations of a client between the clocks `from` and `end`. The yielded `clock` is where the caller must
  * begin. It lies inside the operation if `from` does, or if Yjs has merged the operation with one yielded earlier.

@@ -13,7 +13,7 @@
  *   2. Each subscriber calls `update` when its turn comes (runtime/push-scheduler.ts) and its socket has room.
  *   3. The first of them reads the store and caches the *answer*: the encoded value (`Pieces`, a list of buffers), a
  *      list of rows, or an error. A large value takes several steps. The others wait for that answer, and share it.
- *   4. The subscriber remembers the answer's `version`. For a list, it later needs only the patch from that version.
+ *   4. The subscriber remembers the answer's `version`. For a list or a doc, it later needs only the patch from that version.
  *
  * A long read is followed by a *cooldown* of the same length, during which notifications are deferred. A large value
  * that changes constantly thus leaves time for other clients. A new subscriber does not wait for the cooldown.
@@ -27,9 +27,11 @@ import { LATER, type Steps } from '../../base/steps.js';
 import { MerganserError } from '../../base/error.js';
 import type { Span } from '../../base/calendar.js';
 import type { Follower } from '../../store/features/collections/followers.js';
+import type { Doc } from '../../store/data-types/handles/doc.js';
+import { DocEncoding } from '../../store/data-types/yjs/doc-encoding.js';
 import type { Engine } from '../../store/engine.js';
 import { totalLength, type Pieces } from '../../protocol/pieces.js';
-import { ValueEncoder } from '../../protocol/value-encoder.js';
+import { checkAnswer, ValueEncoder } from '../../protocol/value-encoder.js';
 import { Op } from '../../protocol/methods.js';
 import { encodeOperands } from '../../protocol/operation-codec.js';
 import type { Operation } from '../../protocol/operands.js';
@@ -42,6 +44,7 @@ import { followCollection, isCollectionRead, readCollection } from './collection
 import { performRead } from './operations.js';
 import { Target, targetBytes } from './target.js';
 import { type Subscriber, TopicSubscribers } from './topic-subscribers.js';
+import { PieceList } from './live/piece-list.js';
 import { RowList, rowsIn } from './live/row-list.js';
 import type { View } from './live/sorted-view.js';
 import { validityOf } from './live/validity.js';
@@ -91,9 +94,11 @@ export class Topic {
   readonly #totals: TotalsReader | undefined;
   #hasEnded = false;
   /** The last value that was read, encoded, or the error of reading it. */
-  #lastAnswer: Pieces | RowList | MerganserError | undefined;
+  #lastAnswer: Pieces | RowList | PieceList | MerganserError | undefined;
   /** Rises with each change of the answer. */
   version = 0;
+  /** Maintains the plain data of a doc. */
+  readonly #docEncoding: DocEncoding | undefined;
   /** Maintains a long list. */
   #view: View | undefined;
   /** False if the view has dropped changes that the list lacks, because a whole read was abandoned. */
@@ -136,6 +141,7 @@ export class Topic {
     const { value } = operation;
     // Copy the operand's bytes, because they are a view that would keep the client's whole message in memory.
     this.#operation = { ...operation, value: EncodedValue.is(value) ? new EncodedValue(value.encoded.slice()) : value };
+    if (operation.code === Op.doc.json) this.#docEncoding = new DocEncoding((part) => new ValueEncoder().encode(part));
     try {
       if (isCollectionRead(operation.code)) this.#ensureLiveQuery();
       else if (operation.code === Op.store.totals)
@@ -153,8 +159,9 @@ export class Topic {
   /** Approximate memory, without the value. */
   get bytes(): number {
     const errorBytes = this.#lastAnswer instanceof MerganserError ? ERROR_BYTES : 0;
-    const list = this.#lastAnswer instanceof RowList ? this.#lastAnswer : undefined;
-    const listBytes = list === undefined ? 0 : list.usedBytes - list.encodedBytes + (this.#view?.usedBytes ?? 0);
+    const list = isPatchable(this.#lastAnswer) ? this.#lastAnswer : undefined;
+    const viewBytes = (this.#view ?? this.#docEncoding)?.usedBytes ?? 0;
+    const listBytes = list === undefined ? 0 : list.usedBytes - list.encodedBytes + viewBytes;
     return TOPIC_BYTES + this.#ownBytes + errorBytes + listBytes + (this.#liveQuery?.usedBytes() ?? 0);
   }
 
@@ -194,7 +201,7 @@ export class Topic {
   get valueBytes(): number {
     const last = this.#lastAnswer;
     if (last === undefined || last instanceof MerganserError) return this.#encoder?.size ?? 0;
-    return Math.max(last instanceof RowList ? last.encodedBytes : totalLength(last), this.#encoder?.size ?? 0);
+    return Math.max(isPatchable(last) ? last.encodedBytes : totalLength(last), this.#encoder?.size ?? 0);
   }
 
   /** Like `valueBytes`, for a subscriber that accepts a patch from this version. */
@@ -216,7 +223,7 @@ export class Topic {
   get answer(): Pieces | MerganserError {
     const last = this.#lastAnswer;
     assert(last !== undefined, 'a topic is read before its answer is used');
-    return last instanceof RowList ? last.whole() : last;
+    return isPatchable(last) ? last.whole() : last;
   }
 
   /** Whether the answer is a list that patches may follow. */
@@ -224,9 +231,14 @@ export class Topic {
     return this.#lastAnswer instanceof RowList;
   }
 
+  /** Whether the answer is a doc, whose patches are of another kind. */
+  get isDoc(): boolean {
+    return this.#lastAnswer instanceof PieceList;
+  }
+
   /** The patch from a version to the answer; undefined if the subscriber needs the whole answer. */
   patchSince(version: number): Uint8Array | undefined {
-    return this.#lastAnswer instanceof RowList ? this.#lastAnswer.patchSince(version) : undefined;
+    return isPatchable(this.#lastAnswer) ? this.#lastAnswer.patchSince(version) : undefined;
   }
 
   /**
@@ -306,11 +318,28 @@ export class Topic {
     // Taken first, so that a read that spans the end of its validity is repeated.
     const { wall } = store.replica.clock;
     try {
-      if (!(yield* this.#updateView())) yield* this.#readWhole();
+      if (this.#docEncoding !== undefined) yield* this.#readDoc(this.#docEncoding);
+      else if (!(yield* this.#updateView())) yield* this.#readWhole();
       this.#validity = validityOf(this.#operation, wall);
       if (this.#validity !== undefined && !this.#hasEnded) this.#expiresAt(this, this.#validity.to);
     } catch (error) {
+      this.#docEncoding?.forget();
       this.#setAnswer(internalErrors.report(error));
+    }
+  }
+
+  *#readDoc(encoding: DocEncoding): Steps<void> {
+    try {
+      const doc = this.#target.handle(this.#host.store) as Doc;
+      const pieces = yield* doc.convertInSteps(encoding.piecesOf.bind(encoding));
+      checkAnswer(totalLength(pieces));
+      const last = this.#lastAnswer;
+      const list = last instanceof PieceList ? last : new PieceList(pieces, this.version + 1);
+      if (list === last) list.assign(pieces);
+      [this.#lastAnswer, this.version] = [list, list.version];
+    } finally {
+      // A read may still be in flight after `end`.
+      if (this.#hasEnded) encoding.forget();
     }
   }
 
@@ -355,7 +384,7 @@ export class Topic {
 
   #setAnswer(next: Pieces | MerganserError): void {
     const last = this.#lastAnswer;
-    if (last !== undefined && !(last instanceof RowList) && sameAnswer(last, next)) return;
+    if (last !== undefined && !isPatchable(last) && sameAnswer(last, next)) return;
     this.#lastAnswer = next;
     this.version++;
   }
@@ -396,6 +425,7 @@ export class Topic {
   end(): void {
     this.#hasEnded = true;
     this.#endView();
+    this.#docEncoding?.forget();
     this.#liveQuery?.end();
     this.#totals?.end();
     this.#unwatch?.();
@@ -416,6 +446,10 @@ export class Topic {
     this.#cancelNotification = undefined;
     this.#subscribers.notify();
   }
+}
+
+function isPatchable(answer: unknown): answer is RowList | PieceList {
+  return answer instanceof RowList || answer instanceof PieceList;
 }
 
 function sameAnswer(a: Pieces | MerganserError, b: Pieces | MerganserError): boolean {

@@ -195,7 +195,7 @@ export class Doc extends Handle {
   /** The whole document as plain data, by the names of its roots. A text becomes a string. Errors: OUT_OF_MEMORY. */
   toJSON(): Record<string, unknown> {
     finish(this.#loadStoredUpdates());
-    return finish(this.#convertToJson());
+    return finish(this.#convert(docToJsonInSteps));
   }
 
   #loadedDoc(): Y.Doc {
@@ -209,7 +209,12 @@ export class Doc extends Handle {
   }
 
   toJsonInSteps(): Steps<Record<string, unknown>> {
-    return this.#withBackoff('json', this.#loadAndConvert());
+    return this.convertInSteps(docToJsonInSteps);
+  }
+
+  /** Runs a conversion of the current document, which must neither change it nor open its roots. */
+  convertInSteps<T>(convert: DocumentFunction<Steps<T>>): Steps<T> {
+    return this.#withBackoff('json', this.#loadAndConvert(convert));
   }
 
   /** Runs `read`, but fails fast if the same kind of read has recently run out of memory several times. */
@@ -218,19 +223,19 @@ export class Doc extends Handle {
     return yield* parts.of(DocBudgets).backoff.run(`${kind} ${this.key}`, () => type.size(slots, this.head), read);
   }
 
-  *#loadAndConvert(): Steps<Record<string, unknown>> {
+  *#loadAndConvert<T>(convert: (doc: Y.Doc) => Steps<T>): Steps<T> {
     yield* this.#waitAndLoad();
-    return yield* this.#convertToJson();
+    return yield* this.#convert(convert);
   }
 
   /** Converts the loaded document, and checks the free memory as the result grows. Errors: OUT_OF_MEMORY. */
-  *#convertToJson(): Steps<Record<string, unknown>> {
+  *#convert<T>(convert: (doc: Y.Doc) => Steps<T>): Steps<T> {
     const { replica } = this.access;
     const contentBytes = Math.min(this.#liveDoc.usedBytes, type.size(replica.slots, this.head));
     // V8 joins a text in one allocation, with up to two bytes per character. A document that was written at a node with
     // a higher limit may be too large for that, so make room first.
     if (contentBytes > replica.parts.of(DocBudgets).memory.limit) replica.host.memory.makeRoomFor(2 * contentBytes);
-    return yield* this.#liveDoc.whileRoomIsLeft(docToJsonInSteps(this.#liveDoc.doc));
+    return yield* this.#liveDoc.whileRoomIsLeft(convert(this.#liveDoc.doc));
   }
 
   /**

@@ -64,7 +64,7 @@ export function* contentsOf({ _start, doc }: AnyType): Steps<Content[]> {
  * Returns content in a form that stays valid across pauses. No copy is needed: when Yjs splits or merges items, it
  * assigns a new `str` or `arr` to the content object, and leaves the old one unchanged.
  */
-function snapshotOf(content: Y.Item['content']): Content {
+export function snapshotOf(content: Y.Item['content']): Content {
   if (content instanceof Y.ContentString) return content.str;
   return content instanceof Y.ContentAny || content instanceof Y.ContentJSON ? content.arr : content;
 }

@@ -36,12 +36,12 @@ type Formats = Map<string, unknown>;
 /**
  * The total length of the format tags (such as `<bold>`) that the present step has written. It is limited, because each
  * run of characters repeats its tags, so a small document can produce a huge amount of markup. Concurrent conversions
- * share this counter: `docToJsonInSteps` resets it before each step, and reads it afterwards.
+ * share this counter: `limitingMarkup` resets it before each step, and reads it afterwards.
  */
 let tagLengthInStep = 0;
 const TAG_LENGTH_PER_STEP = 2048;
 /** The nesting depth of a root. */
-const ROOT_DEPTH = 1;
+export const ROOT_DEPTH = 1;
 
 /**
  * All roots by name. Empty roots of unknown type are omitted. Errors: VALUE_TOO_LARGE if the document is nested too
@@ -50,8 +50,12 @@ const ROOT_DEPTH = 1;
  * The document may change between two steps. Content that exists throughout the conversion appears exactly once, and in
  * order. Content that is inserted or deleted meanwhile may or may not appear.
  */
-export function* docToJsonInSteps(doc: Y.Doc): Steps<Record<string, unknown>> {
-  const steps = rootsToJson(doc);
+export function docToJsonInSteps(doc: Y.Doc): Steps<Record<string, unknown>> {
+  return limitingMarkup(rootsToJson(doc));
+}
+
+/** Runs a conversion. Errors: VALUE_TOO_LARGE if its formats take too much markup. */
+export function* limitingMarkup<T>(steps: Steps<T>): Steps<T> {
   for (let totalTagLength = 0; totalTagLength <= MAX_DOC_BYTES;) {
     tagLengthInStep = 0;
     const step = steps.next();
@@ -95,7 +99,7 @@ function* rootToJson(root: AnyType): Steps<unknown> {
 }
 
 /** Converts items one by one, with pauses, and appends them to `results`. Omits types that are deleted meanwhile. */
-function* convertEach<T, Result>(
+export function* convertEach<T, Result>(
   items: readonly T[],
   convert: (item: T) => Steps<Result>,
   results: Result[] = [],
@@ -121,7 +125,7 @@ function* typeToJson(type: AnyType, depth: number): Steps<unknown> {
 }
 
 /** Converts any content of a type: a nested type, a subdocument or a plain value. */
-function* valueToJson(value: unknown, depth: number): Steps<unknown> {
+export function* valueToJson(value: unknown, depth: number): Steps<unknown> {
   // Return a BigInt as a string. JSON and client messages cannot carry a BigInt, and a number could lose precision.
   if (typeof value === 'bigint') return value.toString();
   if (typeof value !== 'object' || value === null) return value;
@@ -138,20 +142,30 @@ function* valueToJson(value: unknown, depth: number): Steps<unknown> {
 function* mapToJson({ _map: fields }: AnyType, depth: number): Steps<Record<string, unknown>> {
   const names: string[] = [];
   const values: unknown[] = [];
-  for (const name of fields.keys()) {
-    // If a nested type is replaced during its conversion, the new value is converted instead.
-    for (let item = fields.get(name); item !== undefined && !item.deleted; item = fields.get(name)) {
-      // The value of a field is the last element of its item.
-      const value: unknown = item.content.getContent()[item.length - 1];
-      const converted = yield* valueToJson(value, depth + 1);
-      if (isDeletedType(value)) continue;
+  const convert = (value: unknown): Steps<unknown> => valueToJson(value, depth + 1);
+  for (const name of fields.keys())
+    for (const converted of yield* convertField(fields, name, convert)) {
       names.push(name);
       values.push(converted);
-      break;
     }
-    if (chargeAndCheckPause()) yield;
-  }
   return yield* objectInSteps(names, values);
+}
+
+/** The converted value of a field; an empty list if the field is deleted. */
+export function* convertField<Result>(
+  fields: AnyType['_map'],
+  name: string,
+  convert: (value: unknown) => Steps<Result>,
+): Steps<Result[]> {
+  if (chargeAndCheckPause()) yield;
+  // If a nested type is replaced during its conversion, the new value is converted instead.
+  for (let item = fields.get(name); item !== undefined && !item.deleted; item = fields.get(name)) {
+    // The value of a field is the last element of its item.
+    const value: unknown = item.content.getContent()[item.length - 1];
+    const converted = yield* convert(value);
+    if (!isDeletedType(value)) return [converted];
+  }
+  return [];
 }
 
 function* arrayToJson(contents: readonly Content[], depth: number): Steps<unknown[]> {
@@ -181,14 +195,20 @@ function* textToJson(type: AnyType, contents: readonly Content[], depth: number)
 }
 
 /** Converts to markup like Yjs, but escapes special characters. */
-function* valueMarkup(value: unknown, depth: number): Steps<string> {
+export function* valueMarkup(value: unknown, depth: number): Steps<string> {
   checkDepth(depth);
   if (value instanceof Y.Text) return yield* textMarkup(value, depth);
   if (!(value instanceof Y.XmlFragment)) return escapeMarkup(yield* valueToJson(value, depth));
   const children = yield* childrenMarkup(yield* contentsOf(value), depth + 1);
-  if (!(value instanceof Y.XmlElement)) return children;
-  const name = value.nodeName.toLowerCase();
-  return `${openingTag(name, yield* mapToJson(value, depth))}${children}</${name}>`;
+  const [opening, closing] = yield* tagsOf(value, depth);
+  return `${opening}${children}${closing}`;
+}
+
+/** Both are empty for a fragment that is no element. */
+export function* tagsOf(node: Y.XmlFragment, depth: number): Steps<[opening: string, closing: string]> {
+  if (!(node instanceof Y.XmlElement)) return ['', ''];
+  const name = node.nodeName.toLowerCase();
+  return [openingTag(name, yield* mapToJson(node, depth)), `</${name}>`];
 }
 
 function* childrenMarkup(contents: readonly Content[], depth: number): Steps<string> {
@@ -251,12 +271,12 @@ function checkDepth(depth: number): void {
 }
 
 /** Whether the content can occur only in a Text. */
-function isTextContent(content: Content): boolean {
+export function isTextContent(content: Content): boolean {
   return typeof content === 'string' || content instanceof Y.ContentFormat || content instanceof Y.ContentEmbed;
 }
 
 /** Whether markup can represent a sequence: it has only XML elements, and XML texts without attributes or embeds. */
-function* isPlainXml(contents: readonly Content[]): Steps<boolean> {
+export function* isPlainXml(contents: readonly Content[]): Steps<boolean> {
   const isEmbedded = (content: Content): boolean =>
     !(typeof content === 'string' || content instanceof Y.ContentFormat);
   for (const content of contents) {
