@@ -133,6 +133,26 @@ describe.each([
   });
 });
 
+it('a followed map stays sorted, and is not sorted again when a field changes', async () => {
+  const node = await aNode();
+  const db = await aClient(urlOf(node));
+  const map = node.store.map('k');
+  for (let i = 200; i > 0; i--) map.set(`a${i}`, i);
+  let shown;
+  db.map('k').subscribe((value) => (shown = value));
+  for (const change of [() => map.set('a0', 0), () => map.delete('a7'), () => map.set('7', { a: 1 })]) {
+    change();
+    const read = await db.map('k').value();
+    await expect.poll(() => JSON.stringify(shown)).toBe(JSON.stringify(read));
+    expect(Object.getPrototypeOf(shown)).toBe(Object.prototype);
+  }
+  const sort = vi.spyOn(Array.prototype, 'sort');
+  atTheEnd(() => sort.mockRestore());
+  map.set('a100', 'changed');
+  await expect.poll(() => shown.a100).toBe('changed');
+  expect(sort.mock.contexts.filter(({ length }) => length > 200)).toEqual([]);
+});
+
 it('an edit of a long doc takes less than 100 bytes, and the listener may modify what it gets', async () => {
   const node = await aNode();
   const meter = await aMeter(node);
