@@ -35,7 +35,7 @@ export class Demand {
   /** The time of the last refusal of each amount, oldest first. An entry ends with a success, or after REFUSED_MS. */
   #refusals: Map<number, number> | undefined;
   /** Unanswered requests, by actor. */
-  readonly #requests = new Map<number, Request>();
+  #requests: Map<number, Request> | undefined;
   #spentSinceUpdate = 0;
   #spentAt = 0;
   #updatedAt: number;
@@ -47,6 +47,11 @@ export class Demand {
   /** Whether this node has recently spent rights, or lacked some. */
   get isActive(): boolean {
     return this.recentUse > 0 || this.hasRefused;
+  }
+
+  /** The most that `recentUse` can be after the next `update`. */
+  get mostRecentUse(): number {
+    return this.recentUse + this.#spentSinceUpdate;
   }
 
   /** When `recentUse` drops to 0 at the latest, without further operations. */
@@ -78,27 +83,27 @@ export class Demand {
 
   /** Records an open request, and returns when it was first seen. A request for another total is a new one. */
   noteRequest(actor: number, total: number, now: number): number {
-    const known = this.#requests.get(actor);
+    const known = this.#requests?.get(actor);
     if (known?.total === total) return known.firstSeenAt;
-    this.#requests.set(actor, { total, firstSeenAt: now, blockedAt: known?.blockedAt });
+    (this.#requests ??= new Map()).set(actor, { total, firstSeenAt: now, blockedAt: known?.blockedAt });
     return now;
   }
 
   /** Call it after `noteRequest`. Returns for how long the node has been blocked. */
   noteBlocked(actor: number, isBlocked: boolean, now: number): number {
-    const request = this.#requests.get(actor) as Request;
+    const request = this.#requests?.get(actor) as Request;
     request.blockedAt = isBlocked ? (request.blockedAt ?? now) : undefined;
     return now - (request.blockedAt ?? now);
   }
 
   /** Whether another node is blocked. */
   get isAwaited(): boolean {
-    for (const { blockedAt } of this.#requests.values()) if (blockedAt !== undefined) return true;
+    for (const { blockedAt } of this.#requests?.values() ?? []) if (blockedAt !== undefined) return true;
     return false;
   }
 
   forgetRequest(actor: number): void {
-    this.#requests.delete(actor);
+    this.#requests?.delete(actor);
   }
 
   /**

@@ -106,6 +106,19 @@ export function isAmple(account: AccountView): boolean {
   return 2 * account.recentUse <= unusedRights(account) / 4 && account.requestedTotal <= account.received;
 }
 
+/**
+ * Whether a node that can still spend `lead` of all `total` unused rights would keep its limit and request nothing. It
+ * follows from the rules below, because the node has at least `lead` and at most `total` rights.
+ */
+export function isLeadAmple(lead: number, total: number, recentUse: number): boolean {
+  return lead > total / 8 + 1 && 8 * recentUse <= lead;
+}
+
+/** Whether the region of such a node needs no gift for an outage, under the policy `minimal`. */
+export function coversStandby(lead: number, total: number): boolean {
+  return lead >= total * LEAST_FRACTION;
+}
+
 /** The limit to publish. Each change is a write, so the present limit stays unless it is far from the best one. */
 export function limitToPublish(account: AccountView): number {
   const { position, publishedLimit, isLimitPending, refusedAmount } = account;

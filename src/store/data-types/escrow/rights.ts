@@ -17,7 +17,8 @@
  *
  * A counter is *settled* if it needs no attention until it changes again. Any other one stays in `#unsettled`, and is
  * checked again with exponential back-off. One with ample rights is *resting*: it is checked only once more, when its
- * recent use has ended. So a debit among many balances causes no series of checks.
+ * recent use has ended. So a debit among many balances causes no series of checks. A debit that leaves its node well
+ * below its limit is *routine*: it moves no rights, so it queues a settled or resting counter at no node.
  *
  * Example: `us` sells the last of its seats, and the next sale is refused. `noteRefused` records the demand, and the
  * next step writes a request for rights into the counter. When `eu` merges that write, its next step gives some of its
@@ -34,10 +35,10 @@
  *
  * Cost: nothing for counters that are not in use.
  */
-import { bounded, isDurableOnly, publishedLimits } from '../../../crdt/bounded/bounded.js';
+import { bounded, boundsOf, distanceToBound, isDurableOnly, publishedLimits } from '../../../crdt/bounded/bounded.js';
 import { hasFreeParts } from '../../../crdt/bounded/bounded-rights.js';
-import { generationOf } from '../../../crdt/bounded/bounded-state.js';
-import type { Bounds, Side } from '../../../crdt/bounded/escrow.js';
+import { generationOf, rowOf, takeMergedSpender } from '../../../crdt/bounded/bounded-state.js';
+import { type Bounds, onlySideOf, position, type Side } from '../../../crdt/bounded/escrow.js';
 import { ALL_PARTS, hasPart, NO_PARTS, type PartSet } from '../../../crdt/bounded/escrow-parts.js';
 import { startOrEvict } from '../../replica/cluster-view.js';
 import type { Replica } from '../../replica/replica.js';
@@ -49,7 +50,7 @@ import { InitialRights } from './initial-rights.js';
 import { OwnRights } from './own-rights.js';
 import { PreviousActors } from './previous-actors.js';
 import { type RebalanceOutcome, Rebalancer } from './rebalancer.js';
-import { MAX_CHECK_MS } from './rights-policy.js';
+import { coversStandby, isLeadAmple, MAX_CHECK_MS } from './rights-policy.js';
 import { FrozenCounters } from './frozen-counters.js';
 import { FormerMembers } from './former-members.js';
 import { Standby } from './standby.js';
@@ -68,6 +69,8 @@ const CELLS_PER_STEP = 100_000;
 const FIRST_CELL = 1;
 /** A counter that is not settled is checked again after this time, and then after twice the previous interval. */
 const MIN_CHECK_MS = 50;
+/** Resting counters can be very many, and are not urgent. They are searched for due checks at this interval. */
+const RESTING_SEARCH_MS = 1_000;
 /** After an operation was refused because a member is still joining, `problem` reports that for at most this long. */
 const JOIN_PROBLEM_MS = 60_000;
 const MEMBERS_CHECK_MS = 200;
@@ -84,6 +87,7 @@ interface UnsettledCounter {
   declaredBounds: Bounds | undefined;
   /** Whether a published limit waited for its backup at the last check. */
   isLimitPending: boolean;
+  isResting: boolean;
   nextCheckAt: number;
   /** The interval after the next check, in milliseconds. */
   intervalMs: number;
@@ -123,10 +127,13 @@ export class Rights {
   readonly #queue = new Set<number>();
   /** By cell. */
   readonly #unsettled = new Map<number, UnsettledCounter>();
+  /** The cells in `#unsettled` that are not resting, and some that have settled or come to rest since the last search. */
+  readonly #restless = new Set<number>();
   /** The time of the last call of `run`. The store has no monotonic clock, so handles use this time too. */
   #now = 0;
-  /** When `#unsettled` was last searched for counters whose check is due. */
+  /** When `#restless`, and all of `#unsettled`, were last searched for counters whose check is due. */
   #lastSearchAt = Number.NEGATIVE_INFINITY;
+  #lastRestingSearchAt = Number.NEGATIVE_INFINITY;
   /** The actor of this node at the last call of `run`. */
   #lastActor: number;
   /** The next cell in the scan that queues all counters after a restart; undefined if no scan is running. */
@@ -160,7 +167,7 @@ export class Rights {
     this.#handover = new Handover(replica, writer, this.#previousActors);
     this.own = new OwnRights(replica, this.#previousActors, this.#initialRights, this.#formerMembers);
     replica.onMerge.add(bounded.tag, (cell, hasNewDots) => {
-      if (hasNewDots) this.#queue.add(cell);
+      if (hasNewDots && !this.#hasMergedRoutineDebit(cell)) this.#queue.add(cell);
     });
     // Forget the counters whose cells are garbage-collected.
     replica.onDrop.add((dropped) => {
@@ -200,9 +207,39 @@ export class Rights {
 
   /** Records a completed operation. */
   noteSpent(cell: number, side: Side, n: number): void {
-    const counter = this.#unsettled.get(cell) ?? this.#ensureUnsettled(cell);
-    counter.demands[side].noteSpent(n, this.#now);
-    this.rebalanceSoon(cell);
+    const known = this.#unsettled.get(cell);
+    const counter = known ?? this.#ensureUnsettled(cell);
+    const demand = counter.demands[side];
+    demand.noteSpent(n, this.#now);
+    const rest = this.#restAfterDebit(cell, this.#replica.self, known);
+    if (rest?.side !== side || !isLeadAmple(rest.lead, rest.total, demand.mostRecentUse)) this.rebalanceSoon(cell);
+    else if (known === undefined) [counter.isResting, counter.nextCheckAt] = [true, demand.idleAt];
+  }
+
+  #hasMergedRoutineDebit(cell: number): boolean {
+    const { actors, cells, self, slots } = this.#replica;
+    const spender = takeMergedSpender(slots, cells.head(cell));
+    if (spender === undefined || spender === self || actors.isHidden(spender)) return false;
+    const rest = this.#restAfterDebit(cell, spender, this.#unsettled.get(cell));
+    return rest !== undefined && coversStandby(rest.lead, rest.total);
+  }
+
+  /** What an actor can still spend under its limit, and all nodes together. Undefined if no debit is routine now. */
+  #restAfterDebit(
+    cell: number,
+    actor: number,
+    counter: UnsettledCounter | undefined,
+  ): { side: Side; lead: number; total: number } | undefined {
+    if (!this.#hasCounters || counter?.isResting === false || this.standby.policy !== 'minimal') return undefined;
+    const { cells, slots } = this.#replica;
+    const head = cells.head(cell);
+    const bounds = boundsOf(slots, head);
+    const side = bounds && onlySideOf(bounds);
+    // A rebalance is what makes a node record its witnesses.
+    if (bounds === undefined || side === undefined || isDurableOnly(slots, head)) return undefined;
+    const row = rowOf(slots, head, actor);
+    const lead = row[side].publishedLimit - position(row, side);
+    return { side, lead, total: distanceToBound(slots, head, bounds, side) };
   }
 
   /** Records an operation that was refused for lack of rights, so that this node requests more. */
@@ -323,11 +360,13 @@ export class Rights {
   }
 
   #queueDueCounters(): void {
-    if (this.#unsettled.size === 0 || this.#now - this.#lastSearchAt < MIN_CHECK_MS) return;
+    if (this.#now - this.#lastSearchAt < MIN_CHECK_MS) return;
     this.#lastSearchAt = this.#now;
-    this.#unsettled.forEach(({ nextCheckAt }, cell) => {
-      if (nextCheckAt <= this.#now) this.rebalanceSoon(cell);
-    });
+    const includesResting = this.#now - this.#lastRestingSearchAt >= RESTING_SEARCH_MS;
+    if (includesResting) this.#lastRestingSearchAt = this.#now;
+    for (const cell of this.#restless) if (this.#unsettled.get(cell)?.isResting !== false) this.#restless.delete(cell);
+    for (const cell of includesResting ? this.#unsettled.keys() : this.#restless)
+      if ((this.#unsettled.get(cell) as UnsettledCounter).nextCheckAt <= this.#now) this.rebalanceSoon(cell);
   }
 
   #rebalanceQueuedCounters(): void {
@@ -352,6 +391,8 @@ export class Rights {
     // A rollback may have removed the tombstone that the handle has restored.
     if (counter.declaredBounds !== undefined) this.deleted.prepare(cell);
     const outcome = this.#rebalancer.rebalance(cell, counter.demands, counter.declaredBounds, this.#now);
+    counter.isResting = outcome.isResting === true;
+    if (!counter.isResting) this.#restless.add(cell);
     // The turn of this node to give must not wait for the back-off.
     const isAwaited = counter.demands.down.isAwaited || counter.demands.up.isAwaited;
     if (outcome.hasWritten || isAwaited) counter.intervalMs = MIN_CHECK_MS;
@@ -384,6 +425,7 @@ export class Rights {
       generation,
       declaredBounds: undefined,
       isLimitPending: false,
+      isResting: false,
       nextCheckAt: this.#now,
       intervalMs: MIN_CHECK_MS,
     };
