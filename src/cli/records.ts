@@ -54,11 +54,12 @@ export async function importRecords(file: string, flags: ImportFlags & RecordFla
   };
   if (unique !== undefined) onNote('an import does not check the unique indexes of the collection');
   const summary = { imported: 0, existing: 0, expired: 0, omitted: 0 };
-  const content = contentOf(file, (done) => progress.show(`${done}, ${summary.imported} records`), true);
+  const content = (): Bytes => contentOf(file, (done) => progress.show(`${done}, ${summary.imported} records`), true);
+  const reread = (await isStream(file)) ? undefined : content;
   const columns = new ColumnSummary();
   try {
     const onHeader = (names: readonly string[]): void => columns.addHeader(names);
-    for await (const records of readRecords(content, { ...flags, types, target, onNote, onHeader })) {
+    for await (const records of readRecords(content(), { ...flags, types, target, onNote, onHeader, reread })) {
       columns.add(records);
       const part = await sendRecords(records, flags, ttl);
       for (const outcome of ['imported', 'existing', 'expired'] as const) summary[outcome] += part[outcome];

@@ -8,6 +8,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { RowSpool } from '../../src/cli/row-spool.js';
 import { csvLine } from '../../src/client/records/csv.js';
 import { readRecords } from '../../src/client/records/read-records.js';
+import { itAtSize } from '../at-size.js';
 
 async function batchesIn(content, options = {}) {
   const batches = [];
@@ -67,15 +68,46 @@ describe('an envelope of more than 16 MB', () => {
   });
 
   it.each([
-    [`{"data":${LIST},"more":[{"id":"b"}]}`, {}, /so far are those in "data", but the list "more" follows/],
+    [`{"data":${LIST},"more":[{"id":"b"}]}`, {}, /several lists of objects, "data", "more"/],
     [`{"days":{"mon":${LIST},"tue":{"a1":{"id":"b"}}}}`, { path: 'days.*' }, /a list must be an array/],
     [`{"id":1,"data":${LIST}}`, {}, /longer than 16 MB/],
     [`{"few":[{"id":1}],"text":"${'x'.repeat(18e6)}"}`, {}, /longer than 16 MB/],
     [`{"data":${LIST}}`, { path: 'calls' }, /no list of objects at "calls"; choose from "data"/],
     [`{"data":${LIST}}\n{"id":"b"}`, {}, /^line 2: a further value/],
     [`{"data":${LIST.slice(0, -1)}`, {}, /ends before the closing bracket/],
-  ])('omits no records without an error (%#)', async (content, options, message) => {
-    await expect(recordsIn(content, options)).rejects.toThrow(message);
+    [`{"data":${LIST},"id":1}`, {}, /longer than 16 MB/],
+    [`{"data":${LIST.slice(0, -1)},7]}`, {}, /longer than 16 MB/],
+    [`{"data":${LIST},"done":tru}`, {}, /invalid JSON/],
+  ])('is refused before its first record (%#)', async (content, options, message) => {
+    await expect(readRecords(Readable.from([Buffer.from(content)]), options).next()).rejects.toThrow(message);
+  });
+
+  /** The notes, and the records or the error. */
+  async function outcomeOf(content, given, canReread) {
+    const notes = [];
+    const reread = canReread ? () => Readable.from([Buffer.from(content)]) : undefined;
+    const result = await recordsIn(content, { ...given, reread, onNote: (note) => notes.push(note) }).then(
+      (records) => records.map(({ id, doc }) => JSON.stringify([id, { ...doc, long: 0 }])),
+      (error) => error.message,
+    );
+    return { notes, result };
+  }
+
+  // `@` is a field that makes each of its three records 6 MB long.
+  itAtSize.each([
+    ['{"data":[{"id":0,@},{"id":1,@},{"id":2,@},null,{"id":4}]}', {}],
+    ['{"data":[{"id":0,@},{"id":1,@},{"id":2,@},null,{"id":4},{"id":"other"}]}', {}],
+    ['{"data":[{@},{@},{@},null,{},null,{"late":{"$numberLong":"5"}}]}', {}],
+    ['{"days":{"mon":[{@},{@},{@}],"tue":[null,{"key":1}]},"rest":[[1],{}]}', { path: 'days.*' }],
+    ['{"data":[{"id":1,@},{"id":2,@},{"id":3,@}],"meta":{"links":[{},{},{}]}}', {}],
+    ['{"data":[{"id":1,@},{"id":2,@},{"id":3,@}],"meta":{"links":[{},{},{},{}]}}', {}],
+    ['{"a":{"data":[{@},{@},{@}]},"users":{"17":{"n":1},"18":{"n":2}}}', {}],
+    ['{"pages":[[{@},{@}],[{@}]],"links":[{}]}', {}],
+    ['{"meta":{"log":[{@},{@},{@}]},"data":[{"id":1},{"id":2},{"id":3}]}', {}],
+  ])('is read like a short one: %s', async (text, options) => {
+    const expected = await outcomeOf(text.replaceAll('@', '"long":""'), options);
+    const long = text.replaceAll('@', `"long":"${'x'.repeat(6e6)}"`);
+    expect(await outcomeOf(long, options, /* canReread */ text.length % 2 === 0)).toEqual(expected);
   });
 });
 

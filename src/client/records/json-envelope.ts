@@ -10,11 +10,17 @@ import { ID_SEPARATOR, idNamesIn, listNames } from './record-ids.js';
 
 type Doc = FileRecord['doc'];
 
-export interface List {
+interface List {
   readonly path: string;
   readonly size: number;
   /** Whether it is an array directly in the file's object. */
   readonly isTopArray: boolean;
+}
+
+/** What a path has matched. `keys` have matched `*`. */
+interface Found {
+  readonly value: object;
+  readonly keys: readonly string[];
 }
 
 /** The path that keeps the object as one record. */
@@ -24,13 +30,31 @@ const MAX_DEPTH = 100;
 /** Like `17`, `2026-03-29`, `-Nq7xYz` or a UUID, and unlike the name of a field. */
 const ID_KEY = /^[\d-]|\d.*\d|^[a-z\d]{20,}$/i;
 
+/** For an array in a sketch (long-envelope.ts): how many items other than null it lacks. */
+export const omittedItems: WeakMap<object, number> = new WeakMap();
+
 /**
  * The records within the object; undefined if it is a record itself. Errors: BAD_ARGUMENT.
  * @param isInArray whether the file has the object in brackets, which makes it a record
  */
 export function recordsWithin(doc: Doc, isInArray: boolean, options: RecordOptions): Doc[] | undefined {
-  if (options.path === WHOLE) return undefined;
-  if (options.path !== undefined) return recordsAt(doc, options.path, options);
+  const path = pathWithin(doc, isInArray, options);
+  if (path === undefined) return undefined;
+  const { lists, keyField } = listsAt(doc, path, options);
+  const records = lists.flatMap(({ value, keys }) =>
+    entriesOf(value).map(([key, part]) => ({
+      ...(keyField !== undefined && { [keyField]: keyOf(keys, key) }),
+      ...(part as Doc),
+    })),
+  );
+  const [only] = records.length === 1 && options.path === undefined ? records : [];
+  if (only !== undefined) noteInnerLists(listsIn(only, path === ROOT ? ['*'] : [path, '*']), options);
+  return records;
+}
+
+/** The path of the records, as `recordsWithin` chooses it. Errors: BAD_ARGUMENT. */
+export function pathWithin(doc: Doc, isInArray: boolean, options: RecordOptions): string | undefined {
+  if (options.path !== undefined) return options.path === WHOLE ? undefined : options.path;
   const lists = listsIn(doc, []);
   const isRecord = isInArray || (idNamesIn(Object.keys(doc), { id: options.id }) ?? []).length > 0;
   if (lists.length === 0 || isRecord) {
@@ -42,10 +66,7 @@ export function recordsWithin(doc: Doc, isInArray: boolean, options: RecordOptio
   const rest = list.path === ROOT ? '' : '; the rest of the file is skipped';
   const choice = others.length === 0 ? `${WHOLE} reads the file as one record` : `chooses another: ${pathsOf(others)}`;
   options.onNote?.(`the records are those in ${describeValue(list.path)}${rest}; --path ${choice}`);
-  const records = recordsAt(doc, list.path, options);
-  const [only] = records.length === 1 ? records : [];
-  if (only !== undefined) noteInnerLists(listsIn(only, list.path === ROOT ? ['*'] : [list.path, '*']), options);
-  return records;
+  return list.path;
 }
 
 function noteInnerLists(lists: readonly List[], { onNote }: RecordOptions): void {
@@ -57,7 +78,7 @@ function pathsOf(lists: readonly List[]): string {
 }
 
 /** The one among some lists that has the records. Errors: BAD_ARGUMENT. */
-export function choose(lists: readonly List[]): List {
+function choose(lists: readonly List[]): List {
   const arrays = lists.filter(({ isTopArray }) => isTopArray);
   const [list, second] = arrays.length > 0 ? arrays : lists;
   if (list !== undefined && second === undefined && lists.every(({ size }) => size <= list.size)) return list;
@@ -65,7 +86,7 @@ export function choose(lists: readonly List[]): List {
   throw new MerganserError('BAD_ARGUMENT', `the file has several lists of objects, ${pathsOf(lists)}; ${remedy}`);
 }
 
-export function noListAt(path: string, lists: readonly List[]): MerganserError {
+function noListAt(path: string, lists: readonly List[]): MerganserError {
   const remedy = lists.length === 0 ? 'omit --path' : `choose from ${pathsOf(lists)}`;
   return new MerganserError('BAD_ARGUMENT', `there is no list of objects at ${describeValue(path)}; ${remedy}`);
 }
@@ -75,7 +96,7 @@ function listsIn(value: unknown, keys: readonly string[]): List[] {
   if (typeof value !== 'object' || value === null || keys.length > MAX_DEPTH) return [];
   if (!isList(value)) return Object.entries(value).flatMap(([key, part]) => listsIn(part, [...keys, key]));
   const isTopArray = keys.length === 1 && Array.isArray(value);
-  return [{ path: keys.join('.') || ROOT, size: entriesOf(value).length, isTopArray }];
+  return [{ path: keys.join('.') || ROOT, size: entriesOf(value).length + (omittedItems.get(value) ?? 0), isTopArray }];
 }
 
 /** Firebase turns keys that are small integers into an array, with null for the missing ones. */
@@ -99,29 +120,33 @@ function isList(value: object): boolean {
   return [...counts.values()].some((count) => count > Math.max(1, entries.length / 2));
 }
 
-/** Errors: BAD_ARGUMENT. */
-function recordsAt(doc: Doc, path: string, options: RecordOptions): Doc[] {
-  const found = path === ROOT ? [{ value: doc, keys: [] }] : select(doc, path, []);
-  const entries = found.flatMap(({ value, keys }) => {
+export function keyOf(keys: readonly string[], key: string | number): string {
+  return [...keys, key].join(ID_SEPARATOR);
+}
+
+/** The lists at a path, and the field that gets the key of each record, if they need one. Errors: BAD_ARGUMENT. */
+export function listsAt(doc: Doc, path: string, options: RecordOptions): { lists: Found[]; keyField?: string } {
+  const lists = path === ROOT ? [{ value: doc, keys: [] }] : select(doc, path, []);
+  const entries = lists.flatMap(({ value, keys }) => {
     // The indexes of an array are no ids, unless it has gaps.
     const hasKeys = !Array.isArray(value) || value.includes(null);
-    return entriesOf(value).map(([key, part]) => ({ key: [...keys, key].join(ID_SEPARATOR), hasKeys, part }));
+    return entriesOf(value).map(([key, part]) => ({ key: keyOf(keys, key), hasKeys, part }));
   });
-  if (found.length === 0 || !entries.every(({ part }) => isPlainObject(part))) throw noListAt(path, listsIn(doc, []));
+  if (lists.length === 0 || !entries.every(({ part }) => isPlainObject(part))) throw noListAt(path, listsIn(doc, []));
   const docs = entries.map(({ part }) => part as Doc);
-  if (!entries.some(({ hasKeys }) => hasKeys)) return docs;
+  if (!entries.some(({ hasKeys }) => hasKeys)) return { lists };
   const names = new Set(docs.flatMap((one) => Object.keys(one)));
   const [idName] = idNamesIn([...names], {}) ?? [];
-  if (idName !== undefined && entries.every(({ key }, i) => String(docs[i]?.[idName]) === key)) return docs;
+  if (idName !== undefined && entries.every(({ key }, i) => String(docs[i]?.[idName]) === key)) return { lists };
   const isId = idName === undefined && (options.id ?? 'id') === 'id' && options.generateIds !== true;
   let name = isId ? 'id' : 'key';
   while (names.has(name)) name = `_${name}`;
   options.onNote?.(`the keys of the records become the field ${describeValue(name)}`);
-  return entries.map(({ key }, i) => ({ [name]: key, ...docs[i] }));
+  return { lists, keyField: name };
 }
 
-/** Compares the path with the keys instead of splitting it, because a key can have dots. `keys` have matched `*`. */
-function select(value: object, path: string, keys: readonly string[]): { value: object; keys: readonly string[] }[] {
+/** Compares the path with the keys instead of splitting it, because a key can have dots. */
+function select(value: object, path: string, keys: readonly string[]): Found[] {
   return Object.entries(value).flatMap(([key, part]: [string, unknown]) => {
     const step = [key, '*'].find((one) => path === one || path.startsWith(`${one}.`));
     if (step === undefined || typeof part !== 'object' || part === null) return [];

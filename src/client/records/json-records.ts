@@ -1,17 +1,16 @@
 /**
  * Reads records from a JSON array, or from a sequence of objects such as JSON lines. A file's only object may be the
- * *envelope* of the records. If it is too long to be parsed whole, its text is read again, and only the tokens of one
- * array reach the parser.
+ * *envelope* of the records. If it is too long to be parsed whole, it is read twice (long-envelope.ts).
  */
-import { Tokenizer, TokenParser, TokenType } from '@streamparser/json';
+import { type ParsedTokenInfo, Tokenizer, TokenParser, TokenType } from '@streamparser/json';
 import { describeValue, isPlainObject } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { lineError } from '../../base/file-decoder.js';
 import { printable } from '../../base/printable.js';
 import { isFormulaError } from './column-types.js';
-import { choose, type List, noListAt, recordsWithin, WHOLE } from './json-envelope.js';
-import { ListFinder } from './json-lists.js';
+import { recordsWithin, WHOLE } from './json-envelope.js';
 import { fromExtendedJson, isDeeperThan, withStoredType, withType } from './json-values.js';
+import { EnvelopeSketch, MAX_MEGABYTES } from './long-envelope.js';
 import {
   type FileRecord,
   MAX_JSON_DEPTH,
@@ -24,8 +23,9 @@ import { checkTypedNames, numberedIds, ID_REMEDY, ID_SEPARATOR, idNamesIn, listN
 
 type Parsed = Omit<FileRecord, 'id'>;
 
-const MAX_MEGABYTES = MAX_RECORD_CHARACTERS >> 20;
-const ONLY_ARRAYS = `In a file of more than ${MAX_MEGABYTES} MB, a list must be an array`;
+const TOO_LONG = `the record is longer than ${MAX_MEGABYTES} MB; the file must be a list of records, or have an array of them`;
+/** A long envelope that cannot be read again stays in memory. */
+const MAX_KEPT_CHARACTERS = 512 << 20;
 
 /** Keeps a number that JavaScript cannot hold, such as a 64-bit id, as text. */
 class ExactTokenizer extends Tokenizer {
@@ -52,41 +52,34 @@ export class JsonRecords implements RecordFormat {
   #start: number | undefined;
   #characters = 0;
   #depth = 0;
-  /** Both exist while the file's first object is open, and may prove to be a long envelope. */
-  #envelopeText: string[] | undefined;
-  #finder: ListFinder | undefined;
-  /** The path of the records within a long envelope. */
-  #path: string | undefined;
+  /** The text so far, while the file's first object may prove to be a long envelope, or is one from a pipe. */
+  #texts: string[] | undefined;
+  #keptCharacters = 0;
+  /** Exists during the first reading of a long envelope. */
+  #sketch: EnvelopeSketch | undefined;
+  secondReading: RecordFormat['secondReading'];
   asOneRecord: FileRecord | undefined;
 
   constructor(sample: string, options: RecordOptions) {
     this.#options = options;
     this.#isArray = sample.trimStart().startsWith('[');
-    if (!this.#isArray && options.path !== WHOLE) [this.#envelopeText, this.#finder] = [[], new ListFinder()];
-    this.#tokens = this.#newTokenizer();
+    if (!this.#isArray && options.path !== WHOLE) this.#texts = [];
+    const parser = new TokenParser({ paths: [this.#isArray ? '$.*' : '$'], keepStack: false, separator: '' });
+    parser.onValue = ({ value }) => this.#add(value);
+    this.#tokens = this.#newTokenizer((found) => parser.write(found));
   }
 
-  #newTokenizer(): Tokenizer {
-    const [tokens, path] = [new ExactTokenizer(), this.#path];
-    const paths = [this.#isArray || path !== undefined ? '$.*' : '$'];
-    const parser = new TokenParser({ paths, keepStack: false, separator: '' });
-    parser.onValue = ({ value }) => this.#add(value);
+  /** Begins a reading of the file. */
+  #newTokenizer(take: (found: ParsedTokenInfo) => unknown): Tokenizer {
+    [this.#line, this.#depth, this.#characters, this.#start] = [1, 0, 0, undefined];
+    const tokens = new ExactTokenizer();
     tokens.onToken = (found) => {
-      const { token, value } = found;
-      if (path !== undefined && this.#depth === 0 && this.#finder?.names.size !== 0)
-        throw lineError(
-          this.#line,
-          `a further value follows the object with ${describeValue(path)}; the file must have only one`,
-        );
+      const { token } = found;
       if (token === TokenType.LEFT_BRACE || token === TokenType.LEFT_BRACKET) this.#depth++;
       if (token === TokenType.RIGHT_BRACE || token === TokenType.RIGHT_BRACKET) this.#depth--;
       if (this.#depth > MAX_JSON_DEPTH) throw this.#error(TOO_DEEP);
-      if (path !== undefined && token === TokenType.LEFT_BRACE && this.#finder?.isBeforeValueAt(path) === true)
-        throw lineError(this.#line, `${describeValue(path)} has an object. ${ONLY_ARRAYS}; split the file`);
-      this.#finder?.take(token, value);
-      if (path !== undefined && this.#finder?.isAt(path) !== true) return void (this.#characters = 0);
       if (token === TokenType.LEFT_BRACE) this.#start ??= this.#line;
-      return parser.write(found);
+      take(found);
     };
     return tokens;
   }
@@ -99,50 +92,55 @@ export class JsonRecords implements RecordFormat {
     }
   }
 
-  /** Starts again if the object that is too long has a list of records. Errors: BAD_ARGUMENT. */
-  #openLongEnvelope(texts: readonly string[], { lists, names, open }: ListFinder): void {
-    const { id, path, onNote } = this.#options;
-    const isRecord = (idNamesIn([...names], { id }) ?? []).length > 0;
-    // Unless the list is still open, something else has made the object long.
-    if (path === undefined && (isRecord || lists.length === 0 || choose(lists) !== open)) return;
-    this.#path = path ?? (open as List).path;
-    if (path === undefined)
-      onNote?.(`the records are those in ${describeValue(this.#path)}; the rest of the file is skipped`);
-    [this.#envelopeText, this.#finder, this.#start] = [undefined, new ListFinder(), undefined];
-    [this.#line, this.#depth, this.#characters] = [1, 0, 0];
-    this.#tokens = this.#newTokenizer();
+  /** Starts again, because the first object is too long. */
+  #beginSketch(texts: readonly string[]): void {
+    const sketch = (this.#sketch = new EnvelopeSketch(this.#options, (item) => this.#endItem(item)));
+    this.#tokens = this.#newTokenizer((found) => {
+      if (sketch.isComplete)
+        throw lineError(
+          this.#line,
+          `a further value follows an object of more than ${MAX_MEGABYTES} MB; the file must have only one`,
+        );
+      if (!sketch.take(found)) this.#start = undefined;
+    });
     for (const text of texts) this.#tokenize(text);
+    if (this.#options.reread !== undefined) this.#texts = undefined;
   }
 
-  /** Refuses the file if `choose` would have, now that all lists are known. Errors: BAD_ARGUMENT. */
-  #closeLongEnvelope(path: string, { lists }: ListFinder): void {
-    if (this.#idOf === undefined && this.#parsed.length === 0) {
-      const { message } = noListAt(path, lists);
-      throw new MerganserError('BAD_ARGUMENT', `${message}. ${ONLY_ARRAYS}`);
-    }
-    const list = lists.find((one) => one.path === path) as List;
-    const isRival = (other: List): boolean =>
-      other !== list && (other.isTopArray || !list.isTopArray || other.size > list.size);
-    const rival = this.#options.path === undefined ? lists.find(isRival) : undefined;
-    if (rival === undefined) return;
-    const cause = `the records so far are those in ${describeValue(path)}, but the list ${describeValue(rival.path)} follows`;
-    throw new MerganserError('BAD_ARGUMENT', `${cause}; choose one with --path, and for the latter a new collection`);
+  /** Errors: BAD_ARGUMENT. */
+  #beginSecondReading(sketch: EnvelopeSketch): void {
+    const arrays = sketch.select(
+      (record, key) => this.#add(record, key),
+      () => this.#endItem(undefined),
+    );
+    if (arrays === undefined) throw lineError(1, TOO_LONG);
+    this.#tokens = this.#newTokenizer((found) => {
+      if (!arrays.take(found)) this.#endItem(undefined);
+    });
+    this.secondReading = { texts: this.#texts };
+    this.#texts = this.#sketch = undefined;
+  }
+
+  /** Keeps the text that may be read again. Errors: BAD_ARGUMENT. */
+  #keep(text: string): void {
+    this.#texts?.push(text);
+    if (this.#texts === undefined || (this.#keptCharacters += text.length) <= MAX_KEPT_CHARACTERS) return;
+    const cause = `a JSON object from a pipe may have ${MAX_KEPT_CHARACTERS >> 20} MB, because it is read twice`;
+    throw new MerganserError('BAD_ARGUMENT', `${cause}; save it as a file, and import that`);
   }
 
   read(text: string, isLast: boolean): FileRecord[] {
     this.#mayBeExtended ||= text.includes('$');
     try {
-      this.#envelopeText?.push(text);
+      this.#keep(text);
       this.#tokenize(text);
-      if (this.#characters > MAX_RECORD_CHARACTERS && this.#envelopeText !== undefined)
-        this.#openLongEnvelope(this.#envelopeText, this.#finder as ListFinder);
-      if (this.#characters > MAX_RECORD_CHARACTERS)
-        throw this.#error(
-          `the record is longer than ${MAX_MEGABYTES} MB; the file must be a list of records, or have an array of them`,
-        );
+      if (this.#characters > MAX_RECORD_CHARACTERS && this.#texts !== undefined && this.#sketch === undefined)
+        this.#beginSketch(this.#texts);
+      if (this.#sketch?.isTooLong === true) throw lineError(1, TOO_LONG);
+      if (this.#characters > MAX_RECORD_CHARACTERS) throw this.#error(TOO_LONG);
       if (isLast && this.#depth > 0) throw this.#error('the file ends before the closing bracket; is it complete?');
       if (isLast) this.#tokens.end();
-      if (isLast && this.#path !== undefined) this.#closeLongEnvelope(this.#path, this.#finder as ListFinder);
+      if (isLast && this.#sketch !== undefined) this.#beginSecondReading(this.#sketch);
     } catch (error) {
       if (error instanceof MerganserError) throw error;
       const cause = printable(
@@ -152,10 +150,11 @@ export class JsonRecords implements RecordFormat {
       throw lineError(this.#line, `invalid JSON${start}: ${cause}`);
     }
     // A single object may be the envelope of the records.
-    const isOnlyOne = this.#path === undefined && this.#idOf === undefined && this.#parsed.length === 1;
+    const isUnwrapped = this.secondReading !== undefined;
+    const isOnlyOne = !isUnwrapped && this.#idOf === undefined && this.#parsed.length === 1;
     if (this.#parsed.length === 0 || (isOnlyOne && !isLast)) return [];
     const parsed = isOnlyOne ? this.#unwrap(this.#parsed.pop() as Parsed) : this.#parsed.splice(0);
-    if (!isOnlyOne && this.#path === undefined && this.#options.path !== undefined)
+    if (!isOnlyOne && !isUnwrapped && this.#options.path !== undefined)
       throw new MerganserError('BAD_ARGUMENT', 'the file has several objects, which are its records; omit --path');
     if (parsed.length === 0) return [];
     const idOf = (this.#idOf ??= this.#chooseIds(parsed));
@@ -225,13 +224,20 @@ export class JsonRecords implements RecordFormat {
     this.#noted.add(note);
   }
 
-  #add(value: unknown): void {
-    const doc = this.#mayBeExtended ? fromExtendedJson(value) : value;
-    if (!isPlainObject(doc)) throw this.#error(`a record must be an object, not ${describeValue(doc)}`);
-    this.#parsed.push({ line: this.#start ?? this.#line, doc });
-    if (this.#path === undefined) this.#envelopeText = this.#finder = undefined;
+  /** @param key a field to put before those of the record */
+  #add(value: unknown, key?: Parsed['doc']): void {
+    const line = this.#start ?? this.#line;
+    const doc = this.#endItem(value);
+    if (!isPlainObject(doc)) throw lineError(line, `a record must be an object, not ${describeValue(doc)}`);
+    this.#parsed.push({ line, doc: key === undefined ? doc : { ...key, ...doc } });
+    this.#texts = undefined;
+  }
+
+  /** Called after each record, or other item of an array. Returns its value. */
+  #endItem(item: unknown): unknown {
     this.#start = undefined;
     this.#characters = 0;
+    return this.#mayBeExtended ? fromExtendedJson(item) : item;
   }
 
   #error(cause: string): MerganserError {

@@ -1,6 +1,6 @@
 /**
  * Reads the records of a file: CSV, TSV, .xlsx, a JSON array or JSON lines, also with gzip. The content decides the format, not the name.
- * Cost: the memory does not depend on the length of the file, except for a workbook.
+ * Cost: the memory does not depend on the length of the file, except for a workbook, and a JSON object from a pipe.
  */
 import { describeValue } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
@@ -33,7 +33,14 @@ export async function* readRecords(
   const lineOfId = new Map<string, number>();
   const ids = new GeneratedIds(options);
   const sheetRows: SheetRows = new Map();
-  for await (const [text, isLast, isSheet] of textsIn(decompressed(bytes), options, sheetRows)) {
+  async function* readings(): ReturnType<typeof textsIn> {
+    yield* textsIn(decompressed(bytes), options, sheetRows);
+    if (format?.secondReading === undefined) return;
+    const { texts = [] } = format.secondReading;
+    if (options.reread !== undefined) yield* textsIn(decompressed(options.reread()), options, sheetRows);
+    for (const [i, text] of texts.entries()) yield [text, i === texts.length - 1, false];
+  }
+  for await (const [text, isLast, isSheet] of readings()) {
     if (isSheet) format ??= new TableRecords(text, options, sheetRows);
     format ??= await formatOf(text, isLast, options, ids);
     const found = format.read(text, isLast);

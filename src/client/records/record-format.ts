@@ -34,6 +34,8 @@ export interface RecordOptions {
   readonly decimal?: 'point' | 'comma' | undefined;
   /** Replaces the inferred types of these columns. */
   readonly types?: ReadonlyMap<string, FieldType> | undefined;
+  /** Returns the bytes of the file once more. Without it, a long JSON object is kept in memory. */
+  readonly reread?: (() => AsyncIterable<Uint8Array>) | undefined;
   /** The collection into which the records go. */
   readonly target?: ImportTarget | undefined;
   /** Receives what the user should know, such as the lines that were skipped as a title. */
@@ -69,6 +71,8 @@ export interface RecordFormat {
   read(text: string, isLast: boolean): FileRecord[];
   /** After `read` has taken a JSON object apart: the record that `--path none` makes of it. */
   readonly asOneRecord?: FileRecord | undefined;
+  /** Set after the last text if `read` needs all of them again. It has kept them unless the options have `reread`. */
+  readonly secondReading?: { readonly texts: readonly string[] | undefined } | undefined;
 }
 
 export const DEFAULT_ID = 'id';

@@ -55,6 +55,7 @@ async function* recordsIn(
 ): AsyncGenerator<readonly FileRecord[]> {
   for await (const records of readRecords(chunksOf(file), {
     ...options,
+    reread: () => chunksOf(file),
     onNote: (note) => notes.push(`Note: ${note}.`),
     onHeader: (names) => columns.addHeader(names),
   })) {
@@ -76,7 +77,7 @@ export async function importFile(db: Database, name: string, file: Blob, given: 
   }
   const write = options.replaces ? replacing(collection, signal) : creating(db, name, signal);
   for await (const records of batchesOf(
-    readRecords(chunksOf(file), options),
+    readRecords(chunksOf(file), { ...options, reread: () => chunksOf(file) }),
     options.replaces ? Infinity : BATCH_RECORDS,
   )) {
     const results = await Promise.allSettled(write(records));
