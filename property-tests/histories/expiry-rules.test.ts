@@ -6,6 +6,7 @@ import { expect, it } from 'vitest';
 import { FIXED_ONE, parseFixed } from '../../src/base/fixed-point.js';
 import { spanOf } from '../../src/base/span.js';
 import { addTo } from '../../src/node/frontends/redis/strings/increments.js';
+import { EditedBits } from '../../src/node/frontends/redis/strings/bits.js';
 import { Strings } from '../../src/node/frontends/redis/strings/strings.js';
 import { pair } from '../../test/sync/lab.js';
 import { extent } from '../runs.js';
@@ -17,6 +18,12 @@ const ZERO = { keySpan: () => spanOf(KEY), length: () => 1, span: () => spanOf('
 const number = (store) => new Strings(store).number(KEY);
 const set = (ttl?) => (store) => new Strings(store).set(KEY, Buffer.from('1'), ttl && { ttl });
 
+function setSeventhBit(strings: Strings): void {
+  const bits = new EditedBits(strings.stored(KEY), 8);
+  for (const [offset, bit] of [0, 0, 1, 1, 0, 0, 1, 1].entries()) bits.set(offset, bit);
+  bits.ranges.push({ start: 6, size: 1, isOptional: true });
+  strings.editBits(KEY, bits);
+}
 const NAMINGS = {
   SET: set(),
   'SET for minutes': set(MS_OF.minutes),
@@ -30,7 +37,7 @@ const EDITS = {
   INCR: (store) => addTo(number(store), 1n),
   INCRBYFLOAT: (store) => store.numbers.add(KEY, undefined, parseFixed(String(number(store).text ?? 0)), FIXED_ONE),
   APPEND: (store) => new Strings(store).setKeepingExpiry(KEY, Buffer.from(`${String(number(store).text ?? '')}1`)),
-  SETBIT: (store) => new Strings(store).editBits(KEY, Buffer.from('3'), [{ start: 6, size: 1, isOptional: true }]),
+  SETBIT: (store) => setSeventhBit(new Strings(store)),
 };
 const WRITES = {
   ...NAMINGS,

@@ -23,14 +23,22 @@ export function isUtf8(bytes: Uint8Array, start = 0, end: number = bytes.length)
 /** Whether the characters that begin in [start, limit) are valid, and end by `end`. */
 function beginsAsUtf8(bytes: Uint8Array, start: number, limit: number, end: number): boolean {
   for (let at = start; at < limit;) {
-    const lead = bytes[at++] as number;
-    if (lead < 0x80) continue;
-    const next = at + (lead < 0xe0 ? 1 : lead < 0xf0 ? 2 : 3);
-    if (lead < 0xc2 || lead > 0xf4 || next > end) return false;
-    // The second byte rules out overlong forms, surrogates, and code points beyond U+10FFFF.
-    const second = bytes[at] as number;
-    if (lead === (second < 0xa0 ? 0xe0 : 0xed) || lead === (second < 0x90 ? 0xf0 : 0xf4)) return false;
-    for (; at < next; at++) if (((bytes[at] as number) & 0xc0) !== 0x80) return false;
+    const next = (bytes[at] as number) < 0x80 ? at + 1 : endOfCharacter(bytes, at, end);
+    if (next === at) return false;
+    at = next;
   }
   return true;
+}
+
+/** The position after the character at `start`; `start` itself if no valid one begins there and ends by `end`. */
+export function endOfCharacter(bytes: Uint8Array, start: number, end: number): number {
+  const lead = bytes[start] as number;
+  if (lead < 0x80) return start + 1;
+  const next = start + (lead < 0xe0 ? 2 : lead < 0xf0 ? 3 : 4);
+  if (lead < 0xc2 || lead > 0xf4 || next > end) return start;
+  // The second byte rules out overlong forms, surrogates, and code points beyond U+10FFFF.
+  const second = bytes[start + 1] as number;
+  if (lead === (second < 0xa0 ? 0xe0 : 0xed) || lead === (second < 0x90 ? 0xf0 : 0xf4)) return start;
+  for (let at = start + 1; at < next; at++) if (((bytes[at] as number) & 0xc0) !== 0x80) return start;
+  return next;
 }

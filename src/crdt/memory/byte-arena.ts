@@ -49,6 +49,7 @@ import {
   type SizeClass,
   takeBlock,
 } from './arena-segments.js';
+import { LongString } from './long-string.js';
 import { LongStrings } from './long-strings.js';
 import { NO_OWNER, type Relocate } from './relocation.js';
 import { SpilledBytes } from './spilled-bytes.js';
@@ -122,9 +123,9 @@ export class ByteArena {
     // A string without an owner cannot be moved later, so it goes to disk at once if memory is short.
     if (owner === NO_OWNER && this.#disk?.takesNew(length) === true)
       return this.#disk.add(bytes.subarray(start, start + length), owner);
-    if (length > MAX_BLOCK_BYTES) return this.#keepLong(bytes.slice(start, start + length), owner);
+    if (length > MAX_BLOCK_BYTES) return this.keepLong(bytes.slice(start, start + length), owner);
     const segment = this.#makeRoomFor(length);
-    if (segment === undefined) return this.#keepLong(bytes.slice(start, start + length), owner);
+    if (segment === undefined) return this.keepLong(bytes.slice(start, start + length), owner);
     const offset = takeBlock(segment);
     segment.words[offset] = owner;
     copyBytes(bytes, start, length, segment, contentStart(offset));
@@ -134,7 +135,7 @@ export class ByteArena {
   /** Like `store`, but the caller sets the bytes in `bufferOf`, before any `copy`. */
   allocate(length: number, owner: number): number {
     const segment = length > MAX_BLOCK_BYTES ? undefined : this.#makeRoomFor(length);
-    if (segment === undefined) return this.#keepLong(new Uint8Array(length), owner);
+    if (segment === undefined) return this.keepLong(new Uint8Array(length), owner);
     const offset = takeBlock(segment);
     segment.words[offset] = owner;
     return length * LENGTH_FACTOR + addressOf(segment, offset);
@@ -214,12 +215,13 @@ export class ByteArena {
   copy(from: ByteArena, reference: number, owner: number): number {
     if (SpilledBytes.isReference(reference)) {
       const bytes = from.view(reference);
-      return bytes.length > MAX_BLOCK_BYTES ? this.#keepLong(bytes, owner) : this.store(bytes, 0, bytes.length, owner);
+      return bytes.length > MAX_BLOCK_BYTES ? this.keepLong(bytes, owner) : this.store(bytes, 0, bytes.length, owner);
     }
-    // Both arenas can share the buffer of a long string, because long strings are never changed in place.
+    // Both arenas can share a long string, because it never changes while one of them holds it.
     if (!isBlock(reference)) {
-      this.sharedBytes += from.lengthOf(reference);
-      return this.#keepLong(from.#longStrings.get(reference), owner);
+      const string = from.#longStrings.get(reference);
+      this.sharedBytes += string.size;
+      return this.keepLong(string, owner);
     }
     const length = from.lengthOf(reference);
     const { bytes, words } = from.segmentOf(reference);
@@ -227,6 +229,13 @@ export class ByteArena {
     if (length < WORDWISE_BYTES && owner !== NO_OWNER)
       return this.storeWords(words, offset + HEADER_WORDS, length, owner);
     return this.store(bytes, contentStart(offset), length, owner);
+  }
+
+  /** Any string, as the base of a revision. One that is short or on disk is copied. Errors: DISK_FAILED. */
+  asLongString(reference: number): LongString {
+    if (isLongInMemory(reference)) return this.#longStrings.get(reference);
+    const bytes = this.view(reference);
+    return LongString.of(isBlock(reference) ? bytes.slice() : bytes);
   }
 
   release(reference: number): void {
@@ -244,7 +253,7 @@ export class ByteArena {
 
   /** The buffer that contains a string that is not on disk. The string begins there at `startOf`. */
   bufferOf(reference: number): Uint8Array {
-    return isBlock(reference) ? this.segmentOf(reference).bytes : this.#longStrings.get(reference);
+    return isBlock(reference) ? this.segmentOf(reference).bytes : this.#longStrings.get(reference).bytes;
   }
 
   /** Where a string begins in `bufferOf`. */
@@ -256,7 +265,7 @@ export class ByteArena {
     if (isBlock(reference)) return Math.floor(reference / LENGTH_FACTOR);
     return SpilledBytes.isReference(reference)
       ? (this.#disk as SpilledBytes).lengthOf(reference)
-      : this.bufferOf(reference).length;
+      : this.#longStrings.get(reference).length;
   }
 
   /** The bytes of a string. The view is valid until the string is released or moved. Errors: DISK_FAILED. */
@@ -264,6 +273,17 @@ export class ByteArena {
     if (SpilledBytes.isReference(reference)) return (this.#disk as SpilledBytes).read(reference);
     const start = this.startOf(reference);
     return this.bufferOf(reference).subarray(start, start + this.lengthOf(reference));
+  }
+
+  /** Like `view`, for a reader of the header of a write. The rest may be missing. */
+  beginningOf(reference: number): Uint8Array {
+    return isLongInMemory(reference) ? this.#longStrings.get(reference).beginning : this.view(reference);
+  }
+
+  /** Makes a view of the value in a string valid for good. Copies it only from a block, which may be overwritten. */
+  lend(reference: number, value: Uint8Array): Uint8Array {
+    if (isLongInMemory(reference)) this.#longStrings.get(reference).lend();
+    return isBlock(reference) ? value.slice() : value;
   }
 
   /** Appends the string to a message. Errors: DISK_FAILED. */
@@ -391,8 +411,8 @@ export class ByteArena {
     return this.#segments[(reference >>> OFFSET_BITS) & (MAX_SEGMENTS - 1)] as Segment;
   }
 
-  /** Stores a long string without copying it, so `bytes` must never change afterwards. Returns its reference. */
-  #keepLong(bytes: Uint8Array, owner: number): number {
+  /** Stores a long string without copying it, so the caller must leave `bytes` alone. Returns its reference. */
+  keepLong(bytes: LongString | Uint8Array, owner: number): number {
     if (this.#disk?.isMemoryShort === true) this.excessBytes += bytes.length;
     return this.#longStrings.add(bytes, owner);
   }
@@ -460,6 +480,10 @@ export function referenceTo(address: number, length: number): number {
 /** Whether the string is in a block, and so neither long nor on disk. */
 function isBlock(reference: number): boolean {
   return reference >= 0;
+}
+
+function isLongInMemory(reference: number): boolean {
+  return !isBlock(reference) && !SpilledBytes.isReference(reference);
 }
 
 /** The words of four bytes that a block needs for a string of this length. */

@@ -4,8 +4,9 @@
  *
  * A reference is the negated index of the buffer, so that it differs from the positive references to blocks. An index
  * is used again after its string was released.
- * Cost: an entry in two arrays besides the buffer.
+ * Cost: an object, and an entry in two arrays, besides the buffer.
  */
+import { LongString } from './long-string.js';
 import { NO_OWNER, type Relocate } from './relocation.js';
 
 /** The end of the list of free indices. No string has this index. */
@@ -14,7 +15,7 @@ const FIRST_INDEX = 1;
 
 export class LongStrings {
   /** By index. Released entries form a list: each holds the index of the next. */
-  #buffers: (Uint8Array | number)[] = [NONE];
+  #buffers: (LongString | number)[] = [NONE];
   /** By index: the cell that refers to the string. NO_OWNER if there is none, as for a value in a decoded frame. */
   #owners: number[] = [NO_OWNER];
   /** Head of the free list in `#buffers`. */
@@ -28,18 +29,20 @@ export class LongStrings {
     return this.#bytes;
   }
 
-  /** Stores the buffer without copying it, so it must never change afterwards. Returns its reference. */
-  add(bytes: Uint8Array, owner: number): number {
+  /** Stores the bytes without copying them, so the caller must leave them alone. Returns their reference. */
+  add(bytes: LongString | Uint8Array, owner: number): number {
+    const string = bytes instanceof LongString ? bytes : LongString.of(bytes);
+    string.hold();
     const index = this.#free === NONE ? this.#buffers.length : this.#free;
     if (this.#free !== NONE) this.#free = this.#buffers[index] as number;
-    this.#buffers[index] = bytes;
+    this.#buffers[index] = string;
     this.#owners[index] = owner;
-    this.#bytes += bytes.length;
+    this.#bytes += string.size;
     return -index;
   }
 
-  get(reference: number): Uint8Array {
-    return this.#buffers[-reference] as Uint8Array;
+  get(reference: number): LongString {
+    return this.#buffers[-reference] as LongString;
   }
 
   owner(reference: number): number {
@@ -47,7 +50,9 @@ export class LongStrings {
   }
 
   release(reference: number): void {
-    this.#bytes -= this.get(reference).length;
+    const string = this.get(reference);
+    string.release();
+    this.#bytes -= string.size;
     this.#buffers[-reference] = this.#free;
     this.#free = -reference;
   }
@@ -76,6 +81,7 @@ export class LongStrings {
 
   clear(): void {
     if (this.#buffers.length === 1) return;
+    for (const string of this.#buffers) if (typeof string !== 'number') string.release();
     this.#buffers = [NONE];
     this.#owners = [NO_OWNER];
     this.#free = NONE;

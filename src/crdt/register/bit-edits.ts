@@ -49,9 +49,11 @@ export interface Version {
 
 const MAX_RANGE_BITS = 64;
 const MIN_ITEM_BYTES = 4;
+const logWriter = new Writer();
 
 export function encodeLog({ latest, editors, edits }: EditLog): Uint8Array {
-  const w = new Writer();
+  const w = logWriter;
+  w.restart();
   w.uint(latest);
   w.uint(editors.length);
   for (const { node, incarnation, first, last } of editors) {

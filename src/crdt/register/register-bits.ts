@@ -31,6 +31,7 @@ import { OF_NEW_KEY } from './register-extension.js';
 import { continuation, countsFor } from './register-lineage.js';
 import { entriesOf, hasValue, headerOf, readerOf, shownSlot, storeWrite } from './register-writes.js';
 import { isUtf8 } from '../../base/is-utf8.js';
+import { isStringKind, type Revision } from './revision.js';
 
 /** A longer string is written whole, because a frame has the versions of all actors. */
 const MAX_EDITED_BYTES = 17 << 20;
@@ -46,7 +47,7 @@ export interface WrittenRange extends BitRange {
 
 export interface BitEdit {
   /** The whole string after the edit. */
-  readonly value: EncodedValue;
+  readonly value: EncodedValue | Revision;
   readonly ranges: readonly WrittenRange[];
   /** The result of `logBefore`. */
   readonly log: EditLog;
@@ -67,24 +68,29 @@ export function logBefore(
   stable: VersionVector,
 ): EditLog | undefined {
   const shown = shownSlot(slots, head);
-  if (value.encoded.length > MAX_EDITED_BYTES || (shown !== NO_SLOT && !isEditable(slots, head, shown)))
-    return undefined;
-  const versions = shown === NO_SLOT ? [] : latestVersions(slots, head, shown);
-  const log = mergeLogs(versions.map((slot) => decodeLog(logOf(slots, slot) as Uint8Array)));
-  const edits = log.edits.filter(({ editor, dot }) => {
+  const ofWrite = shown === NO_SLOT ? [] : slotsOfWrite(slots, head, shown);
+  const isEditable = shown === NO_SLOT || (contentOf(slots, shown) !== undefined && !ofWrite.some(hasSum));
+  if (sizeOf(value) > MAX_EDITED_BYTES || !isEditable) return undefined;
+  const log = mergeLogs(latestVersions(ofWrite).map((version) => decodeLog(version.log)));
+  // Few objects stand for the editors of all edits, and finding an actor takes long.
+  const stableDots = new Map<Editor, number>();
+  for (const { editor } of log.edits) {
+    if (stableDots.has(editor)) continue;
     const actor = slots.actors.actorNamed(editor);
-    return actor !== undefined && dot > stable.get(actor);
-  });
+    stableDots.set(editor, actor === undefined ? Number.POSITIVE_INFINITY : stable.get(actor));
+  }
+  const edits = log.edits.filter(({ editor, dot }) => dot > (stableDots.get(editor) as number));
   const count = edits.length + ranges.filter(({ isOptional }) => !isOptional).length;
   return count > MAX_LOGGED_EDITS ? undefined : { ...log, edits };
 }
 
-function isEditable(slots: Slots, head: number, shown: number): boolean {
-  const hasSum = (slot: number): boolean => {
-    const { added, extension } = headerOf(slots, slot);
-    return added !== 0 || (extension?.decimal ?? extension?.run) !== undefined || (extension?.initial?.length ?? 0) > 0;
-  };
-  return contentOf(slots, shown) !== undefined && !slotsOfWrite(slots, head, shown).some(hasSum);
+/** The bytes of a string, give or take its kind and length. */
+export function sizeOf(value: BitEdit['value']): number {
+  return EncodedValue.is(value) ? value.encoded.length : value.length;
+}
+
+function hasSum({ header: { added, extension } }: SlotOfWrite): boolean {
+  return added !== 0 || (extension?.decimal ?? extension?.run) !== undefined || (extension?.initial?.length ?? 0) > 0;
 }
 
 /** Edits the string that the register shows. @param now hybrid timestamp */
@@ -131,16 +137,13 @@ function logAfter({ log, ranges }: BitEdit, editor: Editor, now: number): Uint8A
  * actors have edited it, or else in the returned result of a merge.
  */
 export function withEdits(slots: Slots, head: number, slot: number): number | EncodedValue {
-  let other = head;
-  while (other !== NO_SLOT && (other === slot || logOf(slots, other) === undefined)) other = slots.next(other);
-  if (other === NO_SLOT || contentOf(slots, slot) === undefined) return slot;
-  const versions = latestVersions(slots, head, slot);
-  if (versions.length < 2) return versions[0] ?? slot;
+  const sole = slotWithAllEdits(slots, head, slot);
+  if (sole !== NO_SLOT) return sole;
   const merged = mergeBits(
-    versions.map((version) => ({
-      log: decodeLog(logOf(slots, version) as Uint8Array),
+    latestVersions(slotsOfWrite(slots, head, slot)).map((version) => ({
+      log: decodeLog(version.log),
       // A copy, because values on disk are read into a shared buffer.
-      bytes: new Uint8Array(contentOf(slots, version) as Uint8Array),
+      bytes: new Uint8Array(contentOf(slots, version.slot) as Uint8Array),
     })),
   );
   const w = new Writer();
@@ -149,24 +152,44 @@ export function withEdits(slots: Slots, head: number, slot: number): number | En
   return new EncodedValue(w.take());
 }
 
-/** The slots with edits of the write in `slot` that no other slot includes. */
-function latestVersions(slots: Slots, head: number, slot: number): number[] {
-  const edited = slotsOfWrite(slots, head, slot).filter((other) => logOf(slots, other) !== undefined);
+/** Like `withEdits`, but returns NO_SLOT instead of merging. */
+export function slotWithAllEdits(slots: Slots, head: number, slot: number): number {
+  let other = head;
+  while (other !== NO_SLOT && (other === slot || logOf(slots, other) === undefined)) other = slots.next(other);
+  if (other === NO_SLOT || contentOf(slots, slot) === undefined) return slot;
+  const versions = latestVersions(slotsOfWrite(slots, head, slot));
+  return versions.length < 2 ? (versions[0]?.slot ?? slot) : NO_SLOT;
+}
+
+interface SlotOfWrite {
+  readonly slot: number;
+  readonly header: WriteHeader;
+  /** Whether it has the time of the write, and is no other initial write. */
+  readonly isSameWrite: boolean;
+}
+
+/** The slots with edits that no other slot includes. */
+function latestVersions(ofWrite: readonly SlotOfWrite[]): { readonly slot: number; readonly log: Uint8Array }[] {
+  const edited = ofWrite.flatMap(({ slot, header, isSameWrite }) => {
+    const log = header.extension?.edits;
+    return log === undefined ? [] : { slot, log, isSameWrite, editors: decodeEditors(log) };
+  });
   // A number that was created with SET NX is an initial write too, but wins as a whole.
-  const { time } = headerOf(slots, slot);
-  if (!edited.some((other) => headerOf(slots, other).time === time)) return [];
-  const editors = edited.map((other) => decodeEditors(logOf(slots, other) as Uint8Array));
-  return edited.filter((_, i) => {
-    const writer = editors[i]?.[0] as Editor;
-    return !editors.some((others, k) => k !== i && includes(others, writer, writer.last));
+  if (!edited.some(({ isSameWrite }) => isSameWrite)) return [];
+  return edited.filter((version) => {
+    const writer = version.editors[0] as Editor;
+    return !edited.some((other) => other !== version && includes(other.editors, writer, writer.last));
   });
 }
 
-function slotsOfWrite(slots: Slots, head: number, slot: number): number[] {
-  const write = headerOf(slots, slot);
-  return entriesOf(slots, head).filter(
-    (other) => hasValue(slots, other) && countsFor(slots, head, headerOf(slots, other), write),
-  );
+/** Reads each header once, because that copies its log. */
+function slotsOfWrite(slots: Slots, head: number, shown: number): SlotOfWrite[] {
+  const write = headerOf(slots, shown);
+  return entriesOf(slots, head).flatMap((slot) => {
+    if (!hasValue(slots, slot)) return [];
+    const header = slot === shown ? write : headerOf(slots, slot);
+    return countsFor(slots, head, header, write) ? { slot, header, isSameWrite: header.time === write.time } : [];
+  });
 }
 
 function logOf(slots: Slots, slot: number): Uint8Array | undefined {
@@ -178,5 +201,5 @@ export function contentOf(slots: Slots, slot: number): Uint8Array | undefined {
   const r = readerOf(slots, slot);
   readHeader(r);
   const kind = r.byte();
-  return kind === ANY_STRING || kind === ANY_BYTES ? r.view(r.left) : undefined;
+  return isStringKind(kind) ? r.view(r.left) : undefined;
 }

@@ -13,7 +13,7 @@ import { NO_SLOT, type Slots } from '../memory/slots.js';
 import { BYTES, removeEntry } from '../merge/observed-remove.js';
 import type { VersionVector } from '../version-vector.js';
 import type { WriteHeader } from './register-codec.js';
-import { countingSlots, lastToExpire, originOf, stampOf, storableOf, writeDotOf } from './register-expiry.js';
+import { countingSlots, keptValue, lastToExpire, originOf, stampOf, writeDotOf } from './register-expiry.js';
 import { type Extension, NO_VALUE, REPLACED } from './register-extension.js';
 import { carriedIn, headerOf, storeWrite, untilOf, winnerOf } from './register-writes.js';
 
@@ -69,7 +69,7 @@ export function forgetWrites(slots: Slots, head: number, edits: readonly Edit[] 
     if (carried === undefined || carried.writeDot === NO_VALUE) continue;
     const { time, until, isCached, added, isCopy, extension: before } = headerOf(slots, slot);
     const extension = { ...before, carried: { ...carried, writeDot: NO_VALUE } };
-    const stored = storeWrite(slots, { time, until, isCached, added, isCopy, extension }, storableOf(slots, slot));
+    const stored = storeWrite(slots, { time, until, isCached, added, isCopy, extension }, keptValue(slots, slot));
     removeEntry(slots, slot, BYTES);
     slots.setValue(slot, stored);
   }

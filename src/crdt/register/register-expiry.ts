@@ -38,6 +38,8 @@ import {
 import { NO_BLOCK, NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
 import type { Storable } from '../../base/value.js';
+import { MAX_BLOCK_BYTES } from '../memory/arena-segments.js';
+import { Revision, StoredValue } from './revision.js';
 
 /** The expiry time of a register that has only orphans. It is long past, so the store removes them. */
 export const ORPHANED: number = 1;
@@ -80,7 +82,7 @@ export function touch(
     head,
     actor,
     dot,
-    storeWrite(slots, { ...header, until, extension }, storableOf(slots, own)),
+    storeWrite(slots, { ...header, until, extension }, keptValue(slots, own)),
     BYTES,
   );
 }
@@ -149,6 +151,12 @@ export function storableOf(slots: Slots, slot: number): Storable {
   const r = readerOf(slots, slot);
   readHeader(r);
   return new EncodedValue(r.rest());
+}
+
+/** The value in a slot, to be stored again with another header. A long one is not copied. */
+export function keptValue(slots: Slots, slot: number): Storable | Revision {
+  const isLong = slots.isLongerThan(slots.value(slot), MAX_BLOCK_BYTES);
+  return isLong ? Revision.keeping(StoredValue.in(slots, slot)) : storableOf(slots, slot);
 }
 
 export function valueDotOf(slots: Slots, slot: number): number {

@@ -23,11 +23,11 @@ import { LARGE_BYTES } from '../../base/encoded-items.js';
 import { EncodedPrimitive } from '../../base/encoded-primitive.js';
 import { EncodedValue } from '../../base/encoded-value.js';
 import { type LazyValue, readCheckedValue, type Storable, type Value, writeValue } from '../../base/value.js';
-import { MAX_BLOCK_BYTES, HEADER_WORDS, OFFSET_MASK } from '../memory/arena-segments.js';
+import { HEADER_WORDS, OFFSET_MASK } from '../memory/arena-segments.js';
 import { REMOVED } from '../merge/observed-remove.js';
 import { NOT_PLAIN, plainValueAt, SHORT_STRING_AT, shortStringLength, readHeader } from './register-codec.js';
 import { isInteger, mayHaveSums, valueWithSums, isIncremented, withSums } from './register-sums.js';
-import { withEdits } from './register-bits.js';
+import { contentOf, slotWithAllEdits, withEdits } from './register-bits.js';
 import { countsFor } from './register-lineage.js';
 import { hasValue, headerOf, isLater, readerOf, recentWrite, shownSlot, showsValue } from './register-writes.js';
 import { NO_BLOCK, NO_SLOT, type Slots } from '../memory/slots.js';
@@ -75,7 +75,7 @@ export function valueOnce(slots: Slots, head: number, maxDecoded: number = MAX_D
   const r = readerOf(slots, slot);
   const header = readHeader(r);
   const mayBeNumber = r.left <= MAX_DECODED_BYTES && r.left > maxDecoded && isIncremented(slots, head, header);
-  if (r.left > Math.min(maxDecoded, MAX_DECODED_BYTES) && !mayBeNumber) return encodedValueFrom(r);
+  if (r.left > Math.min(maxDecoded, MAX_DECODED_BYTES) && !mayBeNumber) return encodedValueFrom(slots, slot, r);
   const written = readCheckedValue(r);
   return mayHaveSums(written) ? withSums(slots, head, header, written) : written;
 }
@@ -160,15 +160,20 @@ function lazyValueAt(slots: Slots, head: number, slot: number): LazyValue {
   const r = new Reader(bytes);
   readHeader(r);
   // A log of edits can make the write of a short number large.
-  return r.left < LARGE_BYTES ? valueWithSums(slots, head, slot) : encodedValueFrom(r);
+  return r.left < LARGE_BYTES ? valueWithSums(slots, head, slot) : encodedValueFrom(slots, edited, r);
 }
 
-/**
- * Returns a write's value without decoding it. `r` must be positioned after the header. A short value is copied,
- * because its block in the arena can be overwritten. A long value has an immutable buffer, which is shared.
- */
-function encodedValueFrom(r: Reader): EncodedValue {
-  return new EncodedValue(r.source.length > MAX_BLOCK_BYTES ? r.rest() : r.rest().slice());
+/** Returns the value in a slot without decoding it. The caller may keep it. `r` must be positioned after the header. */
+function encodedValueFrom(slots: Slots, slot: number, r: Reader): EncodedValue {
+  return new EncodedValue(slots.arena.lend(slots.reference(slots.value(slot)), r.rest()));
+}
+
+/** The slot whose text or bytes readers see as they are stored, if those have at least LARGE_BYTES; or NO_SLOT. */
+export function slotOfLongString(slots: Slots, head: number): number {
+  const shown = shownSlot(slots, head);
+  const slot = shown === NO_SLOT ? NO_SLOT : slotWithAllEdits(slots, head, shown);
+  if (slot === NO_SLOT || !slots.isLongerThan(slots.value(slot), LARGE_BYTES)) return NO_SLOT;
+  return (contentOf(slots, slot)?.length ?? 0) >= LARGE_BYTES ? slot : NO_SLOT;
 }
 
 /** Whether the register shows this value. */

@@ -10,7 +10,7 @@
  * an evicted write is the winner, the register has no value. Example: `us` writes `a`, `eu` concurrently writes the
  * later `b`, and then evicts it. When `a` arrives at `eu`, it must not appear, because the other replicas show `b`.
  */
-import { ANY_BYTES, ANY_STRING, type Reader, type Writer } from '../../base/bytes.js';
+import type { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { FIRST_TIMESTAMP } from '../../base/hlc.js';
 import { skipValue } from '../../base/value.js';
@@ -20,11 +20,12 @@ import { BYTES, mergeDots, REMOVED, forgetDots } from '../merge/observed-remove.
 import { stateWithContent, writeCanonicalEntries } from '../merge/observed-remove-codec.js';
 import { decodeLog } from './bit-edits.js';
 import { editsOfRemovedWrites, forgetWrites } from './register-carried.js';
-import { EVICTED, readHeader } from './register-codec.js';
+import { EVICTED, readHeader, type WriteHeader } from './register-codec.js';
 import { hasAnyValue, headerOf, isAnyEvicted, showsValue, hasEntry } from './register-writes.js';
 import { FIRST_BLOCK, NO_SLOT, type Slots } from '../memory/slots.js';
 import { hasLastingTouch, removeTouchedValues, touchedInVain } from './register-expiry.js';
 import { keepRemainders, remaindersOf } from './register-runs.js';
+import { isStringKind } from './revision.js';
 
 /** The part of the `Crdt` interface that registers share with the elements of lists and streams. */
 export const REGISTER_STATE: Omit<Crdt, 'tag' | 'name' | 'hasChildren' | 'expiry' | 'cache'> = {
@@ -112,26 +113,30 @@ export function readContent(slots: Slots, r: Reader, isKnown: boolean): number {
   // A write begins either with its time, or with a small code such as EVICTED.
   const first = r.uint();
   if (first === EVICTED) return evictedAt(checkTime(r.uint()));
-  const { time, extension } = readHeader(r, first);
-  checkTime(time);
-  if (extension?.edits !== undefined) checkEdited(extension.edits, r.source[r.position]);
+  const header = readHeader(r, first);
+  const isNeeded = admitHeader(slots, header, r.source[r.position]);
   skipValue(r);
-  // The merge needs the value dot even of a known touch, what was taken of a known run, and the write dot of an edit.
-  const hasTouch = extension?.touch !== undefined;
-  slots.mayHaveTouches ||= hasTouch;
-  const hasRun = extension?.run !== undefined;
-  slots.mayHaveRuns ||= hasRun;
-  const isEdit = extension?.carried !== undefined;
-  slots.mayHaveEdits ||= isEdit;
-  return isKnown && !hasTouch && !hasRun && !isEdit
-    ? evictedAt(time)
-    : slots.storeBytes(r.source, start, r.position - start);
+  return isKnown && !isNeeded ? evictedAt(header.time) : slots.storeBytes(r.source, start, r.position - start);
+}
+
+/**
+ * Validates a received header. Returns whether a merge needs it even if the write is known: for the value dot of a
+ * touch, what was taken of a run, or the write dot of an edit. Errors: MALFORMED_MESSAGE.
+ * @param kind the first byte of the value
+ */
+export function admitHeader(slots: Slots, { time, extension }: WriteHeader, kind: number | undefined): boolean {
+  checkTime(time);
+  if (extension === undefined) return false;
+  if (extension.edits !== undefined) checkEdited(extension.edits, kind);
+  slots.mayHaveTouches ||= extension.touch !== undefined;
+  slots.mayHaveRuns ||= extension.run !== undefined;
+  slots.mayHaveEdits ||= extension.carried !== undefined;
+  return (extension.touch ?? extension.run ?? extension.carried) !== undefined;
 }
 
 function checkEdited(log: Uint8Array, kind: number | undefined): void {
   decodeLog(log);
-  if (kind !== ANY_STRING && kind !== ANY_BYTES)
-    throw new MerganserError('MALFORMED_MESSAGE', 'a write has edits, but no string');
+  if (!isStringKind(kind)) throw new MerganserError('MALFORMED_MESSAGE', 'a write has edits, but no string');
 }
 
 function checkTime(time: number): number {

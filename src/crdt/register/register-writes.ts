@@ -43,6 +43,7 @@ import {
 } from './register-extension.js';
 import { appendSpan } from '../../base/span.js';
 import { type ByteArena, STAGING } from '../memory/byte-arena.js';
+import { Revision } from './revision.js';
 
 /** Memory of a recent write besides its value, in bytes. */
 const WRITE_BYTES = 80;
@@ -96,7 +97,7 @@ class RecentWrite implements Recent, WriteHeader {
  * Stores a write, and returns the number for its slot. A primitive value goes to the cache, and is encoded only when
  * that is needed. Any other value arrives encoded, and goes to the arena.
  */
-export function storeWrite(slots: Slots, header: WriteHeader, value: Storable): number {
+export function storeWrite(slots: Slots, header: WriteHeader, value: Storable | Revision): number {
   noteHeader(slots, header);
   // `slots.owner` is the cell that is being changed. It is NO_OWNER for a state that was decoded from a peer's message
   // and belongs to no cell yet. The writes of such a state are not cached.
@@ -109,6 +110,10 @@ export function storeWrite(slots: Slots, header: WriteHeader, value: Storable): 
     return slots.storeRecent(new RecentWrite(owner, header, copy, valueBytes, NOT_ENCODED));
   }
   draft.restart();
+  if (value instanceof Revision) {
+    encodeHeader(draft, header);
+    return value.store(slots, draft);
+  }
   encodeWrite(draft, header, value);
   const stored = slots.storeBytes(draft.buffer, 0, draft.length);
   // Releases the buffer of a large value.
@@ -205,7 +210,7 @@ export function headerOf(slots: Slots, slot: number): WriteHeader {
   const stored = slots.value(slot);
   if (isEvicted(stored)) return { time: timeOfEvicted(stored), until: NEVER, isCached: true, added: 0, isCopy: false };
   if (stored >= FIRST_BLOCK) return readHeader(blockReader(slots, stored));
-  return recentWrite(slots, stored) ?? readHeader(readerOf(slots, slot));
+  return recentWrite(slots, stored) ?? readHeader(new Reader(slots.arena.beginningOf(stored)));
 }
 
 /** Reads on beyond the end of the block, because a view would cost more than decoding a header. */

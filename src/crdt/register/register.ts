@@ -17,6 +17,7 @@
  *   register-sums.ts     increments of a number, which add up if they are concurrent
  *   register-runs.ts     what a deletion takes of those increments
  *   register-bits.ts     edits of the bits of a string, which all stay if they are concurrent
+ *   revision.ts          edits of a long value that leave the rest where it is
  *   register-expiry.ts   changes of the expiry
  *   register-carried.ts  the expiry of edits
  *   register-state.ts    merging, and eviction from caches
@@ -43,6 +44,8 @@ import { headerOf, storeWrite, winnerOf } from './register-writes.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import { expiryTime, lastToExpire, storableOf } from './register-expiry.js';
 import { takeAll } from './register-runs.js';
+import type { WriteHeader } from './register-codec.js';
+import type { Revision } from './revision.js';
 
 export * from './register-reads.js';
 export { touch } from './register-expiry.js';
@@ -68,6 +71,18 @@ export function assign(
   // `added` and `isCopy` describe later increments of the value (register-sums.ts). A new write has none.
   const header = { time, until, isCached, added: 0, isCopy: false };
   return overwrite(slots, head, actor, dot, storeWrite(slots, header, value), BYTES);
+}
+
+/** Like `assign`, for an edited string. */
+export function assignRevision(
+  slots: Slots,
+  head: number,
+  actor: number,
+  dot: number,
+  header: WriteHeader,
+  revision: Revision,
+): number {
+  return overwrite(slots, head, actor, dot, storeWrite(slots, header, revision), BYTES);
 }
 
 /**

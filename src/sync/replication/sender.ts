@@ -57,6 +57,11 @@ const FRAME_FRACTION = 0.5;
  * round trip, which regions that keep writing the same keys would otherwise cause with every other frame.
  */
 const PATCH_PAUSE_MS = 10_000;
+/**
+ * A frame may patch values of this many times `maxInFlightBytes`. At worst the peer copies and hashes each of them in one
+ * step, which is still about a tenth of the work of receiving them.
+ */
+const PATCHED_FACTOR = 8;
 
 export class Sender {
   readonly #replica: Replica;
@@ -127,13 +132,14 @@ export class Sender {
     const applied = base.clone();
     applied.meet(link.admittedMember.acknowledged);
     const { protocol } = link;
-    const mayPatch = protocol >= VALUE_PATCHES && now >= stream.patchesFrom;
-    const maxRestoredBytes = mayPatch ? this.#options.maxInFlightBytes : undefined;
+    // The first frame of an epoch may be the answer to a patch without its base.
+    const mayPatch = protocol >= VALUE_PATCHES && seq > 0 && now >= stream.patchesFrom;
+    const maxRestoredBytes = mayPatch ? this.#options.maxInFlightBytes * PATCHED_FACTOR : undefined;
     const header = { epoch, seq, full, confirmedDefinitions, base, applied, protocol, maxRestoredBytes };
     const bytes = encodeShortFrame(this.#replica, stream, header, this.#options.maxInFlightBytes * FRAME_FRACTION);
     // The frame has few cells but exceeds the byte limit, so send it as a bulk transfer after all.
     if (bytes === undefined) return this.#bulk.begin(link, stream, now);
-    // The peer's work and memory follow the restored values, however short their patches are.
+    // The peer's journal takes whole values, however short their patches are.
     stream.noteSent(included, this.#replica.vv, bytes.length + stream.restoredBytes, now);
     this.#links.sendInFragments(link, bytes, epoch, stream.messageCount++);
   }

@@ -165,8 +165,8 @@ class CellDecoder {
       const remote = numberAfter(previous, code);
       previous = remote;
       const isDefined = (code & DEFINED) !== 0;
-      const isBare = isDefined && (code & BARE) !== 0;
-      const isPatched = !isDefined && (code & PATCHED) !== 0;
+      const isPatched = (code & PATCHED) !== 0 && (!isDefined || r.source[r.position] === register.tag);
+      const isBare = (code & BARE) !== 0 && !isPatched;
       const type = isDefined ? this.#readDefinition(remote, isBare) : this.#typeOfEarlierCell(remote);
       if (type === undefined) return false;
       if (isBare) continue;
@@ -174,7 +174,9 @@ class CellDecoder {
       SEEN_WITH_STATE.add(remote);
       this.#cellsWithState.push(remote);
       if (isPatched && type !== register) throwMalformed('a cell has neither a definition nor a state');
-      const patched = isPatched ? readPatched(this.#replica, this.#toLocal(remote), staging, r, context) : undefined;
+      const patched = isPatched
+        ? readPatched(this.#replica, this.#lastCell(remote, isDefined), staging, r, context)
+        : undefined;
       const head = patched?.head ?? readState(type, staging, r, context);
       this.#heads.push(head);
       this.#types.push(type);
@@ -302,17 +304,22 @@ class CellDecoder {
   #countMissing(): number {
     let missing = 0;
     for (let i = 0; i < this.#definitions.count; i++)
-      if (!this.#exists(i)) missing += 1 + (this.#rowWidths?.get(this.#definitions.number(i)) ?? 0);
+      if (this.#find(i) === NO_CELL) missing += 1 + (this.#rowWidths?.get(this.#definitions.number(i)) ?? 0);
     return missing;
   }
 
-  /** Whether the cell of a definition exists here. */
-  #exists(i: number): boolean {
+  /** The local cell whose header was read last, or NO_CELL. */
+  #lastCell(remote: number, isDefined: boolean): number {
+    return isDefined ? this.#find(this.#definitions.count - 1) : this.#toLocal(remote);
+  }
+
+  /** The cell of a definition if it exists here, or NO_CELL. */
+  #find(i: number): number {
     const definitions = this.#definitions;
     const localParent = this.#toLocal(definitions.parent(i));
     const isParentMissing = localParent === NO_CELL && definitions.parent(i) !== NO_CELL;
-    if (isParentMissing) return false;
-    return this.#replica.cells.find(definitions.tag(i), this.#loadLookupKey(i, localParent), localParent) !== NO_CELL;
+    if (isParentMissing) return NO_CELL;
+    return this.#replica.cells.find(definitions.tag(i), this.#loadLookupKey(i, localParent), localParent);
   }
 
   /** Copies the key of a definition into the buffer that the next look-up of a cell reads. Returns its length. */

@@ -37,7 +37,7 @@ import { patchesOf, writePatched } from './value-patches.js';
 /** The flags in the two lowest bits of a cell's code. */
 export const DEFINED = 1;
 export const BARE = 2;
-/** Without DEFINED, the same bit means a register whose state has patches (value-patches.ts). */
+/** For a register, which is no container, the same bit means that its state has patches (value-patches.ts). */
 export const PATCHED = 2;
 
 /** The absence of the flag BARE. */
@@ -121,7 +121,7 @@ export class CellEncoder {
       this.writePart(cell, parts);
       return true;
     }
-    const mayPatch = this.mayPatch && since !== undefined && isLive && this.#defined.has(cell);
+    const mayPatch = this.mayPatch && since !== undefined && isLive;
     // Frames that are applied jointly are all decoded first, so a base must not come from one in flight.
     const patches = mayPatch ? patchesOf(this.#replica, cell, this.applied) : undefined;
     if (patches !== undefined) {

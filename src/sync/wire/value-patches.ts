@@ -2,35 +2,38 @@
  * Sends a long value of a register as a *patch* of a version that the peer should have, its *base*. That serves a new
  * expiry, which changes no byte of the value, and the edits in store/replica/changes/string-edits.ts.
  *
- *   content of a slot = WHOLE, write | PATCH, base, version, head, length, count, range…, checksum
+ *   content of a slot = WHOLE, write | PATCH, base, version, header, kind, length, count, range…, checksum
  *   range             = distance from the previous range, bytes
  *
- * `head` is the write up to the bytes of its string, or up to any other value. `length` and `checksum` are those of the
- * rest. The receiver restores the whole write before it merges anything, so patches change no rule of merging.
+ * `length` and `checksum` are those of the whole body of the value. The receiver decodes a patch as a revision of its
+ * own value (crdt/register/revision.ts). That counts as the whole write, so patches change no rule of merging.
  *
  * The peer may lack the base although it has seen it, as after a concurrent deletion. Only the peer can tell. It then
- * applies nothing of the frame, and asks for a new epoch. That sends each cell whole at first, because a cell with a
- * definition has no patch. The journal and bulk transfers have none either.
+ * applies nothing of the frame, and asks for a new epoch, whose first frame has no patches. The journal and bulk
+ * transfers have none either.
  */
 import { assert } from '../../base/assert.js';
-import { ANY_BYTES, ANY_STRING, Reader, Writer } from '../../base/bytes.js';
+import { ANY_STRING, Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
+import { MAX_VALUE_BYTES } from '../../base/limits.js';
 import type { WireContext } from '../../crdt/crdt.js';
 import { hasStoredValue } from '../../crdt/memory/evicted.js';
+import type { Part } from '../../crdt/memory/long-string.js';
 import { NO_SLOT, type Slots } from '../../crdt/memory/slots.js';
 import { readState, writeState } from '../../crdt/merge/observed-remove-codec.js';
 import { register } from '../../crdt/register/register.js';
 import { readHeader } from '../../crdt/register/register-codec.js';
 import { valueDotOf } from '../../crdt/register/register-expiry.js';
-import { readContent, writeContent } from '../../crdt/register/register-state.js';
-import { hasValue, headerOf, readerOf } from '../../crdt/register/register-writes.js';
+import { admitHeader, readContent, writeContent } from '../../crdt/register/register-state.js';
+import { hasValue, headerOf } from '../../crdt/register/register-writes.js';
+import { isStringKind, Revision, StoredValue } from '../../crdt/register/revision.js';
 import type { VersionVector } from '../../crdt/version-vector.js';
-import { type ByteRange, MIN_PATCHED_BYTES } from '../../store/replica/changes/string-edits.js';
-import { hashBytes } from '../../store/replica/indexes/key-index.js';
+import type { ByteRange } from '../../store/replica/changes/string-edits.js';
 import type { Replica } from '../../store/replica/replica.js';
 
 const [WHOLE, PATCH] = [0, 1];
-const CHECKSUM_SEED = 0x70617463;
+/** A shorter value is always sent whole. */
+const MIN_PATCHED_BYTES = 1024;
 
 interface Patch {
   readonly base: number;
@@ -59,7 +62,7 @@ export function patchesOf(replica: Replica, cell: number, applied: VersionVector
   return patches;
 }
 
-/** Like `register.write`. Returns the number of bytes that the receiver must restore. */
+/** Like `register.write`. Returns the length of the patched values. */
 export function writePatched(
   { slots, vv }: Replica,
   head: number,
@@ -72,16 +75,18 @@ export function writePatched(
     const patch = patches.get(slot);
     w.byte(patch === undefined ? WHOLE : PATCH);
     if (patch === undefined) writeContent(slots, stored, w);
-    else restoredBytes += writePatch(w, patch, partsOf(slots, slot));
+    else restoredBytes += writePatch(w, patch, StoredValue.in(slots, slot));
   };
   writeState({ write }, slots, head, w, vv, applied);
   return restoredBytes;
 }
 
-function writePatch(w: Writer, { base, version, ranges }: Patch, { head, body }: Parts): number {
+function writePatch(w: Writer, { base, version, ranges }: Patch, value: StoredValue): number {
+  const { body } = value;
   w.uint(base);
   w.uint(version);
-  w.bytes(head);
+  w.rest(value.header);
+  w.byte(value.kind);
   w.uint(body.length);
   w.uint(ranges.length);
   let previous = 0;
@@ -91,13 +96,14 @@ function writePatch(w: Writer, { base, version, ranges }: Patch, { head, body }:
     w.bytes(body.subarray(start, end));
     previous = end;
   }
-  w.uint(checksumOf(body));
+  w.uint(value.checksum);
   return body.length;
 }
 
 /**
- * Decodes the result of `writePatched` for a local cell. If a base is missing, the state must be freed instead of
- * merged. Errors: MALFORMED_MESSAGE, OUT_OF_MEMORY.
+ * Decodes the result of `writePatched`. If a base is missing, the state must be freed instead of merged. Errors:
+ * MALFORMED_MESSAGE, OUT_OF_MEMORY.
+ * @param cell the local cell, or NO_CELL
  */
 export function readPatched(
   replica: Replica,
@@ -112,82 +118,62 @@ export function readPatched(
     const form = r.byte();
     if (form === WHOLE) return readContent(staging, r, isKnown);
     if (form !== PATCH) throw malformed('an unknown form');
-    const [base, version, head] = [r.uint(), r.uint(), r.view(r.left)];
+    const [base, version, start] = [r.uint(), r.uint(), r.position];
+    admitHeader(staging, readHeader(r), r.source[r.position]);
+    const write = new Writer();
+    write.append(r.source, start, r.position);
     // A merge takes no value from a write that it knows, so that needs no base.
-    const restored = readAndApply(r, head, isKnown ? undefined : bodyOfBase(replica, cell, actor, base, version));
-    lacksBase ||= restored === undefined && !isKnown;
-    if (restored !== undefined) replica.host.transfers.checkMemoryForFrame();
-    const write = new Reader(restored ?? withoutValue(head));
-    const stored = readContent(staging, write, isKnown);
-    if (!write.done) throw malformed('bytes after its value');
-    return stored;
+    const revision = readRevision(r, isKnown ? undefined : valueOfBase(replica, cell, actor, base, version));
+    if (revision !== undefined) {
+      replica.host.transfers.checkMemoryForFrame();
+      return revision.store(staging, write);
+    }
+    lacksBase ||= !isKnown;
+    write.any('');
+    return readContent(staging, new Reader(write.finish()), isKnown);
   };
   const head = readState({ read }, staging, r, context);
   return { head, lacksBase };
 }
 
-/** The local body of an actor's value, if its version is one from `base` to `version`. */
-function bodyOfBase(
+/** The local value of an actor, if its version is one from `base` to `version`. */
+function valueOfBase(
   replica: Replica,
   cell: number,
   actor: number,
   base: number,
   version: number,
-): Uint8Array | undefined {
+): StoredValue | undefined {
   const { cells, slots } = replica;
   const slot = slots.find(cells.head(cell), actor);
   if (slot === NO_SLOT || !hasValue(slots, slot)) return undefined;
   const own = valueDotOf(slots, slot);
-  return base <= own && own <= version ? partsOf(slots, slot).body : undefined;
+  return base <= own && own <= version ? StoredValue.in(slots, slot) : undefined;
 }
 
-/** Reads the rest of a patch. Returns the whole write; undefined without the right base. */
-function readAndApply(r: Reader, head: Uint8Array, base: Uint8Array | undefined): Uint8Array | undefined {
-  const length = r.uint();
+/** Reads a patch from its kind on. Returns undefined without the right base. */
+function readRevision(r: Reader, base: StoredValue | undefined): Revision | undefined {
+  const [kind, length] = [r.byte(), r.uint()];
+  if (length > MAX_VALUE_BYTES) throw malformed('a value over its limit');
   // All added bytes are in the message, so a short one cannot ask for much memory.
   const fits = base !== undefined && base.length <= length && length <= base.length + r.left;
-  const write = fits ? new Uint8Array(head.length + length) : undefined;
-  const body = write?.subarray(head.length);
-  write?.set(head);
-  body?.set(base as Uint8Array);
+  const parts: Part[] = [];
   for (let [left, at] = [r.count(/* bytes per range */ 2), 0]; left > 0; left--) {
     at += r.uint();
     const bytes = r.view(r.left);
     if (at + bytes.length > length) throw malformed('a range beyond its end');
-    body?.set(bytes, at);
+    parts.push({ at, bytes });
     at += bytes.length;
   }
   const checksum = r.uint();
-  return body !== undefined && checksumOf(body) === checksum ? write : undefined;
-}
-
-/** The header with an empty string. */
-function withoutValue(head: Uint8Array): Uint8Array {
-  const [r, w] = [new Reader(head), new Writer()];
-  readHeader(r);
-  w.append(head, 0, r.position);
-  w.any('');
-  return w.finish();
-}
-
-interface Parts {
-  readonly head: Uint8Array;
-  readonly body: Uint8Array;
-}
-
-function partsOf(slots: Slots, slot: number): Parts {
-  const r = readerOf(slots, slot);
-  readHeader(r);
-  const kind = r.source[r.position];
-  if (kind === ANY_STRING || kind === ANY_BYTES) {
-    r.byte();
-    r.uint();
-  }
-  return { head: r.source.subarray(0, r.position), body: r.source.subarray(r.position) };
-}
-
-function checksumOf(body: Uint8Array): number {
-  return hashBytes(body, 0, body.length, CHECKSUM_SEED) >>> 0;
+  if (!fits) return undefined;
+  // Only strings are edited, so no other value needs to be validated again.
+  const isSame = kind === base.kind && length === base.length && parts.length === 0;
+  if (!isSame && !(isStringKind(kind) && isStringKind(base.kind))) return undefined;
+  const revision = new Revision(base, length, parts, kind);
+  if (revision.checksum !== checksum) return undefined;
+  if (kind === ANY_STRING && !revision.isUtf8) throw malformed('a text that is not UTF-8');
+  return revision;
 }
 
 function malformed(what: string): MerganserError {

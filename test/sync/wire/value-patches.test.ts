@@ -1,48 +1,15 @@
 /** A small change of a long value takes few bytes, and a receiver without the base gets the whole value. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { seeds } from '../../../property-tests/runs.js';
-import { BITMAPS } from '../../../src/node/frontends/redis/commands/bitmaps.js';
-import { STRINGS } from '../../../src/node/frontends/redis/commands/strings.js';
-import { Strings } from '../../../src/node/frontends/redis/strings/strings.js';
+import { ANY_STRING } from '../../../src/base/bytes.js';
+import { register } from '../../../src/crdt/register/register.js';
+import { StoredValue } from '../../../src/crdt/register/revision.js';
 import { CellEncoder } from '../../../src/sync/wire/cell-encoder.js';
 import { FRAME, NACK } from '../../../src/sync/wire/message.js';
 import { Random } from '../../../src/testing/random.js';
-import { Lab } from '../lab.js';
+import { aCluster, run } from './string-cluster.js';
 
 const write = Reflect.get(CellEncoder.prototype, 'write');
-const IGNORED = new Proxy({}, { get: () => () => undefined });
-
-/** Runs a Redis command on a string. */
-function run({ store }, ...words) {
-  const request = {
-    count: words.length,
-    key: (i) => words[i],
-    text: (i) => `${words[i]}`,
-    word: (i) => `${words[i]}`,
-    integer: (i) => words[i],
-    bigint: (i) => BigInt(words[i]),
-    clamped: (i) => words[i],
-    length: (i) => Buffer.byteLength(words[i]),
-    bytesAt: (i) => Buffer.from(words[i]),
-  };
-  ({ ...STRINGS, ...BITMAPS })[words[0]].run({ store, strings: new Strings(store), reply: IGNORED }, request);
-}
-
-function aCluster(count = 2, options = {}) {
-  const lab = new Lab();
-  const nodes = ['us', 'eu', 'ap'].slice(0, count).map((name) => lab.start(name, options[name]));
-  for (const [i, node] of nodes.entries()) for (const other of nodes.slice(0, i)) lab.link(node, other);
-  lab.run(2000);
-  const messages = (kind) => lab.sent.filter(([first]) => first === kind);
-  /** The bytes of all frames that a change causes. */
-  const bytesOf = (change) => {
-    lab.sent.length = 0;
-    change();
-    lab.run(300);
-    return lab.sent.reduce((sum, { length }) => sum + length, 0);
-  };
-  return { lab, nodes, messages, bytesOf };
-}
 
 const stateOf = ({ store }, key = 'k') => [store.register(key).get(), store.ttl(key)];
 /** Does not compress. */
@@ -61,13 +28,74 @@ it.each([
 ])('%s does not send the value', (_, change) => {
   const { nodes, messages, bytesOf } = aCluster();
   expect(bytesOf(() => nodes[0].store.register('k').set(LONG, { ttl: '1h' }))).toBeGreaterThan(8000);
-  // A node's first frame with a key defines it, and has its whole value.
+  // A node's first frame has whole values.
   bytesOf(() => nodes[1].store.expire('k', '1h'));
   for (let round = 0; round < 2; round++) {
     expect(bytesOf(() => change(nodes))).toBeLessThan(1000);
     expect(stateOf(nodes[1])).toEqual(stateOf(nodes[0]));
     expect([messages(NACK).length, round > 0 || messages(FRAME).length > 0]).toEqual([0, true]);
   }
+});
+
+/** The memory in which a node has the value. */
+function memoryAt({ store: { replica } }) {
+  const { cells, slots } = replica;
+  return StoredValue.in(slots, cells.head(cells.findKey(register.tag, 'k'))).body.buffer;
+}
+
+it.each([
+  ['a new expiry of a value that is read', (us) => (us.store.register('k').lazyGet(), us.store.expire('k', '2h'))],
+  ['APPEND', (us) => run(us, 'append', 'k', 'é')],
+  ['SETRANGE after GETRANGE', (us) => (run(us, 'getrange', 'k', 0, 9), run(us, 'setrange', 'k', 5, 'é'))],
+  ['SETBIT', (us, i) => run(us, 'setbit', 'k', 800, i % 2)],
+  ['BITFIELD', (us) => run(us, 'bitfield', 'k', 'incrby', 'u13', '1005', 77)],
+  ['a transaction with an edit', (us) => us.store.atomically(() => run(us, 'append', 'k', 'é'))],
+])('%s copies the value at neither node, once it has room', (_, change) => {
+  const { nodes, bytesOf } = aCluster();
+  bytesOf(() => nodes[0].store.register('k').set(LONG));
+  const memories = new Set();
+  for (let i = 0; i < 10; i++) {
+    bytesOf(() => change(nodes[0], i));
+    for (const node of nodes) memories.add(memoryAt(node));
+  }
+  expect([memories.size, stateOf(nodes[1])]).toEqual([2, stateOf(nodes[0])]);
+});
+
+it('edits of more values than may be in flight remain patches', () => {
+  const { nodes, bytesOf } = aCluster(2, { us: { maxInFlightBytes: 40_000 } });
+  const [us, eu] = nodes;
+  const keys = Array.from({ length: 10 }, (_, i) => `k${i}`);
+  for (const key of keys) bytesOf(() => us.store.register(key).set(LONG));
+  expect(bytesOf(() => keys.forEach((key) => run(us, 'append', key, 'x')))).toBeLessThan(2000);
+  expect(stateOf(eu, 'k9')[0]).toBe(`${LONG}x`);
+});
+
+it('a long series of edits never sends the value', () => {
+  const { lab, nodes, bytesOf } = aCluster();
+  const [us] = nodes;
+  bytesOf(() => us.store.register('k').set(LONG));
+  const fields = Array.from({ length: 1000 }, () => ['incrby', 'u8', '0', 1]).flat();
+  const bytes = bytesOf(() => {
+    for (let i = 0; i < 36; i++) {
+      run(us, 'bitfield', 'k', ...fields);
+      lab.run(10);
+    }
+  });
+  expect(bytes).toBeLessThan(8000);
+});
+
+it('a patch that would make a text invalid is refused', () => {
+  const { lab, nodes, bytesOf } = aCluster();
+  const [us, eu] = nodes;
+  bytesOf(() => us.store.register('k').set(LONG));
+  lab.hold(us, eu, true);
+  bytesOf(() => run(us, 'append', 'k', Buffer.of(0xff)));
+  const frame = lab.waiting(us, eu).find(([kind]) => kind === FRAME);
+  // The kind of the value precedes its length, 16,381.
+  frame[Buffer.from(frame).lastIndexOf(Buffer.of(0xfd, 0x7f)) - 1] = ANY_STRING;
+  lab.hold(us, eu, false);
+  lab.run(300);
+  expect([eu.closed.map(({ code }) => code), stateOf(eu)[0]]).toEqual([['MALFORMED_MESSAGE'], LONG]);
 });
 
 it('a node of protocol 8 gets whole values', () => {

@@ -5,8 +5,6 @@
  * A *version* of a value is the dot of the write that has made it (`valueDotOf` in crdt/register/register-expiry.ts).
  */
 
-/** A shorter value is always sent whole. */
-export const MIN_PATCHED_BYTES = 1024;
 /** All records together take a few megabytes. */
 const MAX_RANGES = 32_768;
 
@@ -14,20 +12,23 @@ export type ByteRange = readonly [start: number, end: number];
 
 interface Edit {
   readonly before: number;
+  readonly after: number;
   readonly ranges: readonly ByteRange[];
 }
 
 /** Edits of which each has changed the result of the previous one. */
 interface Chain {
   readonly actor: number;
-  readonly edits: Edit[];
+  edits: Edit[];
   version: number;
 }
 
 export class StringEdits {
   /** By cell. A dot names one write, so the chain of a dropped cell matches no later value. */
   readonly #chains = new Map<number, Chain>();
+  /** The number of ranges in the newer half of the edits, and the first dot of that half. */
   #ranges = 0;
+  #halfway = 0;
 
   get isEmpty(): boolean {
     return this.#chains.size === 0;
@@ -36,12 +37,21 @@ export class StringEdits {
   /** @param ranges include all bytes that differ between the two versions, and those that were added */
   note(cell: number, actor: number, before: number, after: number, ranges: readonly ByteRange[]): void {
     this.#ranges += Math.max(1, ranges.length);
-    if (this.#ranges > MAX_RANGES) this.clear();
+    if (this.#ranges > MAX_RANGES / 2) this.#forgetOlderHalf(after);
     const known = this.#chains.get(cell);
     const chain = known?.actor === actor && known.version === before ? known : { actor, edits: [], version: before };
-    chain.edits.push({ before, ranges });
+    chain.edits.push({ before, after, ranges });
     chain.version = after;
     this.#chains.set(cell, chain);
+  }
+
+  /** The newer half stays, because peers have not acknowledged all of it. */
+  #forgetOlderHalf(dot: number): void {
+    for (const [cell, chain] of this.#chains) {
+      chain.edits = chain.edits.filter(({ after }) => after >= this.#halfway);
+      if (chain.edits.length === 0) this.#chains.delete(cell);
+    }
+    [this.#ranges, this.#halfway] = [0, dot];
   }
 
   /** Must be called if a noted edit is rolled back, because another write will get its dot. */

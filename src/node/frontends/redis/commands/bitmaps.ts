@@ -1,12 +1,12 @@
 /**
  * Commands for the bits of strings. Bit 0 is the highest one of the first byte.
  *
- * A write copies the whole string, changes the copy, and stores it. Argument 0 of a request is the name of the command.
+ * Argument 0 of a request is the name of the command.
  */
 import { checkKeyCount } from '../execution/request-limits.js';
 import { BIT_OPERATIONS, combineInto, countOnes, positionOfBit } from '../strings/bit-words.js';
 import { bitfield } from '../strings/bitfield.js';
-import { BAD_OFFSET, bitAt, BITS_STAY, copyWithRoomFor, MAX_BITS, setBit, writtenRanges } from '../strings/bits.js';
+import { BAD_OFFSET, bitAt, BITS_STAY, EditedBits, MAX_BITS, writtenRanges } from '../strings/bits.js';
 import { atLeast, type Commands, type Context, ONE_KEY } from '../execution/command.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
@@ -21,10 +21,11 @@ export const BITMAPS: Commands = {
       const [key, offset] = [request.key(1), offsetIn(request, 2)];
       const bit = request.integer(3, 'ERR bit is not an integer or out of range');
       if (bit !== 0 && bit !== 1) throw new RedisError('ERR bit is not an integer or out of range');
-      const bytes = copyWithRoomFor(strings.bytes(key), offset + 1);
-      const before = bitAt(bytes, offset);
-      setBit(bytes, offset, bit);
-      strings.editBits(key, bytes, writtenRanges(offset, 1, bit !== before, bit === 0));
+      const bits = new EditedBits(strings.stored(key), offset + 1);
+      const before = bits.get(offset);
+      bits.set(offset, bit);
+      bits.ranges.push(...writtenRanges(offset, 1, bit !== before, bit === 0));
+      strings.editBits(key, bits);
       reply.integer(before);
     },
   },
@@ -32,14 +33,15 @@ export const BITMAPS: Commands = {
     arity: 3,
     keys: ONE_KEY,
     effects: ['read'],
-    run: ({ strings, reply }, request) => reply.integer(bitAt(strings.bytes(request.key(1)), offsetIn(request, 2))),
+    run: ({ strings, reply }, request) =>
+      reply.integer(bitAt(strings.stored(request.key(1)).body, offsetIn(request, 2))),
   },
   bitcount: {
     arity: atLeast(2),
     keys: ONE_KEY,
     effects: ['read'],
     run({ strings, reply }, request) {
-      const bytes = strings.bytes(request.key(1));
+      const bytes = strings.stored(request.key(1)).body;
       const [from, to] = bitRangeIn(request, 2, bytes.length);
       // A reversed range of negative positions is empty. Check the original arguments, because `bitRangeIn` clamps
       // positions before the string to 0, which would turn `-100 -200` into the first byte.
@@ -72,7 +74,7 @@ function bitop({ strings, client: { permissions } }: Context, request: Request):
   let result = Buffer.alloc(0);
   // Holds only one source at a time, because a short request can name a long string many times.
   for (let at = firstSource; at < request.count; at++) {
-    const bytes = strings.bytes(request.key(at));
+    const bytes = strings.stored(request.key(at)).body;
     // Shorter strings count as padded with zeros.
     if (bytes.length > result.length) result = Buffer.concat([result], bytes.length);
     if (at === firstSource && operation !== 'not') result.set(bytes);
@@ -114,7 +116,7 @@ function bitRangeIn(request: Request, i: number, length: number): readonly [firs
 function findBit({ store, strings, reply }: Context, request: Request): void {
   const bit = request.integer(2);
   if (bit !== 0 && bit !== 1) throw new RedisError('ERR The bit argument must be 1 or 0.');
-  const bytes = strings.bytes(request.key(1));
+  const bytes = strings.stored(request.key(1)).body;
   const [from, to] = bitRangeIn(request, 3, bytes.length);
   if (bytes.length === 0 && store.type(request.key(1)) === undefined) return reply.integer(bit === 1 ? -1 : 0);
   const position = positionOfBit(bytes, bit, from, to);

@@ -20,7 +20,6 @@ import {
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 import { bytesOf, type Text } from '../strings/stored-text.js';
-import { editableCopy } from '../strings/string-edits.js';
 import { addFloat, BOTH_COUNT, addTo } from '../strings/increments.js';
 import { isString } from '../strings/strings.js';
 
@@ -193,18 +192,15 @@ export const STRINGS: Commands = {
     mergeNote: LAST_WINS,
     run({ strings, reply }, request) {
       const key = request.key(1);
-      const before = strings.bytes(key);
-      const value = editableCopy(before, before.length + request.length(2));
-      value.set(request.bytesAt(2), before.length);
-      strings.editBytes(key, value, before.length, value.length);
-      reply.integer(value.length);
+      const before = strings.stored(key);
+      reply.integer(strings.editBytes(key, before, before.length, request.bytesAt(2)));
     },
   },
   strlen: {
     arity: 2,
     keys: ONE_KEY,
     effects: ['read'],
-    run: ({ strings, reply }, request) => reply.integer(strings.bytes(request.key(1)).length),
+    run: ({ strings, reply }, request) => reply.integer(strings.stored(request.key(1)).length),
   },
   getrange: { arity: 4, keys: ONE_KEY, effects: ['read'], run: getRange },
   substr: { arity: 4, keys: ONE_KEY, effects: ['read'], run: getRange },
@@ -334,7 +330,7 @@ function add(sign: 1 | -1) {
 
 /** The part of a string from `start` to `end`, both included; negative positions count from its end. */
 function getRange({ strings, reply }: Context, request: Request): void {
-  const value = strings.bytes(request.key(1));
+  const value = strings.stored(request.key(1)).body;
   const [start, end] = [request.clamped(2), request.clamped(3)];
   const from = start < 0 ? Math.max(0, value.length + start) : start;
   const to = end < 0 ? Math.max(0, value.length + end) : end;
@@ -348,14 +344,11 @@ function setRange({ strings, reply }: Context, request: Request): void {
   const key = request.key(1);
   const offset = request.integer(2);
   if (offset < 0) throw new RedisError('ERR offset is out of range');
-  const value = strings.bytes(key);
+  const value = strings.stored(key);
   const part = request.bytesAt(3);
   if (part.length === 0) return reply.integer(value.length);
   if (offset + part.length > MAX_VALUE_BYTES) throw new RedisError('ERR string exceeds maximum allowed size');
-  const changed = editableCopy(value, offset + part.length);
-  changed.set(part, offset);
-  strings.editBytes(key, changed, Math.min(offset, value.length), offset + part.length);
-  reply.integer(changed.length);
+  reply.integer(strings.editBytes(key, value, offset, part));
 }
 
 /** Whether a value meets the condition IFEQ or IFNE at position `i`. */

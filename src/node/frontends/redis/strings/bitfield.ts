@@ -1,6 +1,5 @@
 /** BITFIELD and BITFIELD_RO, which read and write integers of 1 to 64 bits at any bit offset of a string. */
-import { BAD_OFFSET, bitAt, BITS_STAY, copyWithRoomFor, MAX_BITS, setBit, writtenRanges } from './bits.js';
-import type { WrittenRange } from '../../../../crdt/register/register-bits.js';
+import { BAD_OFFSET, bitAt, BITS_STAY, EditedBits, MAX_BITS, setBit, writtenRanges } from './bits.js';
 import { atLeast, type Command, ONE_KEY } from '../execution/command.js';
 import { RedisError, syntaxError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
@@ -34,27 +33,18 @@ export function bitfield({ isReadOnly }: { readonly isReadOnly: boolean }): Comm
     run({ strings, reply }, request) {
       const key = request.key(1);
       const operations = operationsIn(request, isReadOnly);
-      const { results, changed, ranges } = applyAll(operations, strings.bytes(key));
-      if (changed !== undefined) strings.editBits(key, changed, ranges);
+      const writes = operations.filter(({ name }) => name !== 'get');
+      // As in Redis, the string also grows for a write that OVERFLOW FAIL prevents.
+      const end = writes.reduce((most, write) => Math.max(most, endOf(write)), 0);
+      const bits = new EditedBits(strings.stored(key), end);
+      const results = operations.map((operation) => apply(operation, bits));
+      if (writes.length > 0) strings.editBits(key, bits);
       reply.array(results.length);
       for (const result of results)
         if (result === undefined) reply.null();
         else reply.integer(result);
     },
   };
-}
-
-/** Returns the result of each operation, and a changed copy of the string unless all of them only read. */
-function applyAll(
-  operations: readonly FieldOperation[],
-  before: Buffer,
-): { readonly results: (bigint | undefined)[]; readonly changed: Buffer | undefined; readonly ranges: WrittenRange[] } {
-  const writes = operations.filter(({ name }) => name !== 'get');
-  // As in Redis, the string also grows for a write that OVERFLOW FAIL prevents.
-  const end = writes.reduce((most, write) => Math.max(most, endOf(write)), 0);
-  const changed = writes.length === 0 ? undefined : copyWithRoomFor(before, end);
-  const ranges: WrittenRange[] = [];
-  return { results: operations.map((operation) => apply(operation, changed ?? before, ranges)), changed, ranges };
 }
 
 /** Reads the operations of BITFIELD. Errors: ERR. */
@@ -88,21 +78,17 @@ function endOf({ offset, type }: FieldOperation): number {
 
 /**
  * Executes an operation. GET and SET return the old value, INCRBY the new one. Returns undefined if OVERFLOW FAIL
- * prevents the write. Adds what it writes to `ranges`.
+ * prevents the write.
  */
-function apply(
-  { name, type, offset, operand, overflow }: FieldOperation,
-  bytes: Uint8Array,
-  ranges: WrittenRange[],
-): bigint | undefined {
-  const before = integerAt(bytes, offset, type);
+function apply({ name, type, offset, operand, overflow }: FieldOperation, bits: EditedBits): bigint | undefined {
+  const before = integerAt(bits, offset, type);
   if (name === 'get') return before;
   // Redis reads a negative value for an unsigned type as a very large one.
   const given = type.isSigned ? operand : BigInt.asUintN(64, operand);
   const value = fitToType(name === 'incrby' ? before + operand : given, type, overflow);
   if (value === undefined) return undefined;
-  writeInteger(bytes, offset, type, value);
-  ranges.push(...writtenRanges(offset, type.size, value !== before, value === 0n));
+  writeInteger(bits, offset, type, value);
+  bits.ranges.push(...writtenRanges(offset, type.size, value !== before, value === 0n));
   return name === 'set' ? before : value;
 }
 
@@ -131,16 +117,16 @@ function fieldOffset(request: Request, i: number, { size }: IntegerType): number
 const INTEGER = new DataView(new ArrayBuffer(8));
 const INTEGER_BYTES = new Uint8Array(INTEGER.buffer);
 
-function integerAt(bytes: Uint8Array, offset: number, { isSigned, size }: IntegerType): bigint {
+function integerAt(bits: EditedBits, offset: number, { isSigned, size }: IntegerType): bigint {
   INTEGER_BYTES.fill(0);
-  for (let bit = 0; bit < size; bit++) setBit(INTEGER_BYTES, 64 - size + bit, bitAt(bytes, offset + bit));
+  for (let bit = 0; bit < size; bit++) setBit(INTEGER_BYTES, 64 - size + bit, bits.get(offset + bit));
   const n = INTEGER.getBigUint64(0);
   return isSigned ? BigInt.asIntN(size, n) : n;
 }
 
-function writeInteger(bytes: Uint8Array, offset: number, { size }: IntegerType, value: bigint): void {
+function writeInteger(bits: EditedBits, offset: number, { size }: IntegerType, value: bigint): void {
   INTEGER.setBigUint64(0, value);
-  for (let bit = 0; bit < size; bit++) setBit(bytes, offset + bit, bitAt(INTEGER_BYTES, 64 - size + bit));
+  for (let bit = 0; bit < size; bit++) bits.set(offset + bit, bitAt(INTEGER_BYTES, 64 - size + bit));
 }
 
 /** Fits a value into the range of a type. Beyond it, `wrap` wraps around, `sat` saturates, `fail` gives undefined. */

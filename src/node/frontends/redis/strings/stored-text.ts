@@ -8,12 +8,14 @@
  *                       to convert
  */
 import { isUtf8 } from 'node:buffer';
+import { Reader } from '../../../../base/bytes.js';
 import { EncodedValue } from '../../../../base/encoded-value.js';
 import { MAX_VALUE_BYTES } from '../../../../base/limits.js';
 import { decodeShort } from '../../../../base/text.js';
 import { checkSize as checkEncodedSize } from '../../../../base/value.js';
 import { jsonPieces } from '../../../../base/json/json-text.js';
 import { toJson } from '../../../../base/json/json-value.js';
+import { isStringKind } from '../../../../crdt/register/revision.js';
 import type { Request } from '../resp/request.js';
 
 /** A value up to this length needs no exact size check: even when encoded, it stays well below the limit. */
@@ -50,6 +52,13 @@ export function textOf(value: unknown): Text | undefined {
   if (EncodedValue.is(value))
     return value.isNested ? Buffer.concat([...jsonPieces(value)]).toString() : textOf(value.decode());
   return JSON.stringify(toJson(value));
+}
+
+/** The content of an encoded text or byte array, not copied; undefined for any other value. */
+export function contentOf(value: unknown): Uint8Array | undefined {
+  if (!EncodedValue.is(value)) return undefined;
+  const r = new Reader(value.encoded);
+  return isStringKind(r.byte()) ? r.view(r.left) : undefined;
 }
 
 export function bytesOf(text: Text): Buffer {
