@@ -26,7 +26,7 @@ function bytesOf(random, length) {
 
 it('bits are counted, found and combined', () => {
   for (const random of seeds(1000).map((seed) => Random.seeded(seed))) {
-    const bytes = bytesOf(random, 1 + random.below(30));
+    const bytes = bytesOf(random, 1 + random.below(random.pick([30, 100])));
     const [from, to] = [random.below(8 * bytes.length + 9), random.below(8 * bytes.length)];
     const bits = listOf(Math.max(0, to + 1 - from), (_, i) => bitAt(bytes, from + i));
     expect(countOnes(bytes, from, to)).toBe(bits.filter(Boolean).length);

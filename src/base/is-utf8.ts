@@ -3,21 +3,32 @@ import { strictText } from './text.js';
 
 /** From this length on, the native decoder validates faster than a loop. */
 const MIN_NATIVE_BYTES = 200;
-/** The decoder creates a string, which must not strain the heap. */
+/** The decoder creates a string, which must not strain the heap. So it gets pieces of this length. */
 const MAX_NATIVE_BYTES = 100_000;
 const SAMPLED_BYTES = 32;
 
 /** Whether the bytes from `start` to `end` are valid UTF-8. */
 export function isUtf8(bytes: Uint8Array, start = 0, end: number = bytes.length): boolean {
-  if (end - start < MIN_NATIVE_BYTES || end - start > MAX_NATIVE_BYTES) return beginsAsUtf8(bytes, start, end, end);
+  if (end - start < MIN_NATIVE_BYTES) return beginsAsUtf8(bytes, start, end, end);
   // The decoder reports binary data by an exception, which takes microseconds. Most of it fails within a few bytes.
   if (!beginsAsUtf8(bytes, start, start + SAMPLED_BYTES, end)) return false;
   try {
-    strictText(bytes.subarray(start, end));
+    for (let at = start; at < end;) {
+      const cut = at + MAX_NATIVE_BYTES >= end ? end : startOfCharacter(bytes, at + MAX_NATIVE_BYTES);
+      strictText(bytes.subarray(at, cut));
+      at = cut;
+    }
     return true;
   } catch {
     return false;
   }
+}
+
+/** A valid character has at most three continuation bytes. */
+function startOfCharacter(bytes: Uint8Array, within: number): number {
+  let at = within;
+  while (at > within - 3 && ((bytes[at] as number) & 0xc0) === 0x80) at--;
+  return at;
 }
 
 /** Whether the characters that begin in [start, limit) are valid, and end by `end`. */

@@ -21,3 +21,12 @@ it('isUtf8 agrees with Node.js at the bounds of each kind of byte, and ignores b
   );
   expect(wrong).toEqual([]);
 });
+
+it('isUtf8 agrees with Node.js where it cuts a long text into pieces', () => {
+  const middles = [Buffer.from('😀é€'), Buffer.from('😀').subarray(0, 3), Buffer.of(0xf0, 0x9f, 0x98, 0x80, 0x80)];
+  for (const middle of middles)
+    for (let before = 99_990; before <= 100_001; before++) {
+      const bytes = Buffer.concat([Buffer.alloc(before), middle, Buffer.alloc(9)]);
+      expect(isUtf8(bytes), `${before}`).toBe(isUtf8InNode(bytes));
+    }
+});

@@ -21,7 +21,6 @@
  * Cost: 4 bytes per register in use, or 16 KiB for more than 2,048. Hashing a short element takes about 10 ns, an
  * estimate after a change 20 µs.
  */
-import { countBits, zeroBytes } from '../../base/bits.js';
 import { mix } from '../../base/hash.js';
 
 const INDEX_BITS = 14;
@@ -39,6 +38,7 @@ export const MAX_SPARSE = 2048;
 /** Initial capacity of the sparse list. */
 const FIRST_SPARSE = 8;
 const TOP_BITS = 0x80808080 | 0;
+const LOW_BITS = ~TOP_BITS;
 
 export function entryWith(index: number, rank: number): number {
   return (index << RANK_FIELD_BITS) | rank;
@@ -122,7 +122,7 @@ export class Registers {
   #joinDense(dense: Uint8Array, other: Uint8Array): boolean {
     const [words, otherWords] = [new Int32Array(dense.buffer), new Int32Array(other.buffer)];
     let differences = 0;
-    let empty = 0;
+    let used = 0;
     for (let i = 0; i < REGISTERS / 4; i++) {
       const own = words[i] as number;
       const theirs = otherWords[i] as number;
@@ -130,10 +130,11 @@ export class Registers {
       const stays = Math.imul((((own | TOP_BITS) - theirs) & TOP_BITS) >>> 7, 0xff);
       const joined = (own & stays) | (theirs & ~stays);
       differences |= joined ^ own;
-      empty += countBits(zeroBytes(joined));
+      // 1 in each byte that is not 0. The product has their sum in its top byte.
+      used += Math.imul(((joined + LOW_BITS) & TOP_BITS) >>> 7, 0x01010101) >>> 24;
       words[i] = joined;
     }
-    this.#used = REGISTERS - empty;
+    this.#used = used;
     if (differences !== 0) this.#estimate = -1;
     return differences !== 0;
   }

@@ -57,11 +57,14 @@ export const HYPERLOGLOGS: Commands = {
 
 /** The union of the sketches of all keys in the request. Errors: WRONGTYPE. */
 function unionOf({ store }: Context, request: Request): Registers {
-  const union = new Registers();
+  let union: Registers | undefined;
   for (let i = 1; i < request.count; i++) {
     const type = store.type(request.key(i));
-    if (type === 'unique') union.join(store.registersOf(request.key(i)));
-    else if (type !== undefined) throw wrongType();
+    if (type === undefined) continue;
+    if (type !== 'unique') throw wrongType();
+    const registers = store.registersOf(request.key(i));
+    if (union === undefined) union = registers.copy();
+    else union.join(registers);
   }
-  return union;
+  return union ?? new Registers();
 }

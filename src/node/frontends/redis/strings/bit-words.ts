@@ -4,6 +4,7 @@ import { bitAt } from './bits.js';
 
 const WORD_BYTES = 4;
 const WORD_BITS = 32;
+const GROUP_BYTES = 4 * WORD_BYTES;
 
 export const BIT_OPERATIONS = ['and', 'or', 'xor', 'not'] as const;
 export type BitOperation = (typeof BIT_OPERATIONS)[number];
@@ -18,11 +19,34 @@ export function countOnes(bytes: Uint8Array, firstBit: number, lastBit: number):
   let count = 0;
   let bit = firstBit;
   for (; bit <= lastBit && bit % 8 !== 0; bit++) count += bitAt(bytes, bit);
-  const words = Math.max(0, Math.floor((lastBit + 1 - bit) / WORD_BITS));
-  for (let at = bit >>> 3, left = words; left > 0; left--, at += WORD_BYTES)
-    count += countBits(view.getInt32(at, true));
-  for (bit += words * WORD_BITS; bit <= lastBit; bit++) count += bitAt(bytes, bit);
+  const groups = Math.max(0, Math.floor((lastBit + 1 - bit) / (8 * GROUP_BYTES)));
+  count += onesInGroups(view, bit >>> 3, (bit >>> 3) + groups * GROUP_BYTES);
+  for (bit += 8 * GROUP_BYTES * groups; bit <= lastBit; bit++) count += bitAt(bytes, bit);
   return count;
+}
+
+/** Adds four words bit by bit, as a carry-save adder does, and counts only the carry (Harley and Seal). */
+function onesInGroups(view: DataView, start: number, end: number): number {
+  let ones = 0;
+  let twos = 0;
+  let fours = 0;
+  for (let at = start; at < end; at += GROUP_BYTES) {
+    const a = view.getInt32(at, true);
+    const b = view.getInt32(at + 4, true);
+    const c = view.getInt32(at + 8, true);
+    const d = view.getInt32(at + 12, true);
+    const first = carryOf(ones, a, b);
+    ones ^= a ^ b;
+    const second = carryOf(ones, c, d);
+    ones ^= c ^ d;
+    fours += countBits(carryOf(twos, first, second));
+    twos ^= first ^ second;
+  }
+  return 4 * fours + 2 * countBits(twos) + countBits(ones);
+}
+
+function carryOf(a: number, b: number, c: number): number {
+  return (a & b) | ((a ^ b) & c);
 }
 
 /** The position of the first bit with this value in a range within the string, or -1. */
@@ -48,7 +72,7 @@ export function combineInto(result: Uint8Array, source: Uint8Array, operation: B
   for (; at + WORD_BYTES <= length; at += WORD_BYTES) {
     const a = to.getInt32(at, true);
     const b = from.getInt32(at, true);
-    to.setUint32(at, (a & b & both) ^ ((a ^ b) & either) ^ inverts, true);
+    to.setInt32(at, (a & b & both) ^ ((a ^ b) & either) ^ inverts, true);
   }
   for (; at < length; at++) {
     const [a, b] = [result[at] as number, source[at] as number];
