@@ -31,8 +31,8 @@ import { FIRST_PAGE, NO_CURSOR, type Page, replyPage, scanKeys, scanOptions } fr
 import { redisTypeOf } from '../keys/types.js';
 
 const REMOVAL_NOTE = 'removes the content that has arrived in this region; concurrent writes survive';
-/** RANDOMKEY chooses among this many consecutive keys. */
-const RANDOM_CANDIDATES = 32;
+/** RANDOMKEY chooses among this many consecutive keys. The first range of a scan usually has them. */
+const RANDOM_CANDIDATES = 10;
 /** After so many consecutive pages without a key of any database, RANDOMKEY stops scanning. */
 const MAX_EMPTY_PAGES = 4;
 const ALL_DATABASES = Array.from({ length: DATABASES }, (_, i) => i);
