@@ -4,6 +4,7 @@
  */
 import { assert } from '../../../base/assert.js';
 import { Writer } from '../../../base/bytes.js';
+import { EncodedValue } from '../../../base/encoded-value.js';
 import { ITEMS_PER_STEP, listAll } from '../../../base/steps.js';
 import { SMALL_VALUE_BYTES } from '../../../base/limits.js';
 import { longWork } from '../../../base/long-work.js';
@@ -16,9 +17,13 @@ import { sorted } from '../../../crdt/containers/sorted.js';
 import { hasLimitScore } from '../../../crdt/containers/sorted-slots.js';
 import { stream } from '../../../crdt/containers/stream.js';
 import type { TypeName } from '../../../crdt/crdt.js';
+import * as logs from '../../../crdt/log/log.js';
+import type { Entries } from '../../../crdt/log/log-entries.js';
+import { writeValueOf } from '../../../crdt/log/log-entry.js';
 import { register } from '../../../crdt/register/register.js';
 import { shownBytes } from '../../../crdt/register/register-reads.js';
 import { counter } from '../../../crdt/scalars/counter.js';
+import { ImportedLog } from '../../data-types/formats/formats.js';
 import { streamMetadata, writeStreamMetadata } from '../../data-types/formats/stream-format.js';
 import { Doc } from '../../data-types/handles/doc.js';
 import { MapHandle } from '../../data-types/handles/map.js';
@@ -38,6 +43,7 @@ import {
 } from '../../writes/elements/element-writes.js';
 import { Elements } from '../../writes/elements/elements.js';
 import { entryCountOf } from '../../writes/elements/stream-entries.js';
+import { checkSetting } from './plain-key.js';
 
 /** Writes the copy into a key that does not exist. */
 type CopyTo = (to: string) => void;
@@ -50,7 +56,7 @@ const CELL_BYTES = 100;
 /** A span of the store is valid only until the next write, so names and values are copied into these. */
 const [names, values] = [new Writer(), new Writer()];
 
-const COPIERS: Readonly<Record<string, (access: Access, from: string) => CopyTo>> = {
+const COPIERS: Readonly<Record<string, (access: Access, from: string, to: string) => CopyTo>> = {
   register(access, from) {
     const value = new Register(access, from).lazyGet();
     return (to) => new Register(access, to).set(value);
@@ -71,12 +77,13 @@ const COPIERS: Readonly<Record<string, (access: Access, from: string) => CopyTo>
       pushItem(target, valueOf(source), /* isAtStart */ false),
     ),
   stream: streamCopier,
+  log: logCopier,
   map: mapCopier,
 };
 
 /** Undefined for a type whose single cell only its export format can copy. */
-export function copierOf(access: Access, type: TypeName, from: string): CopyTo | undefined {
-  return Object.hasOwn(COPIERS, type) ? COPIERS[type]?.(access, from) : undefined;
+export function copierOf(access: Access, type: TypeName, from: string, to: string): CopyTo | undefined {
+  return Object.hasOwn(COPIERS, type) ? COPIERS[type]?.(access, from, to) : undefined;
 }
 
 function copierOfRanks(source: Elements, write: Write, count: number = source.size): CopyTo {
@@ -137,6 +144,28 @@ function streamCopier(access: Access, from: string): CopyTo {
     for (const element of metadata) {
       writeStreamMetadata(copy, element);
       longWork.noteProgress();
+    }
+  };
+}
+
+/** The values stay encoded. Errors: CONFIG_CONFLICT if the target has another cap. */
+function logCopier(access: Access, from: string, to: string): CopyTo {
+  const { cells, moment, slots } = access.replica;
+  const head = cells.head(access.readableCell(logs.log.tag, from));
+  const options = { cap: logs.capOf(slots, head) as number, raise: logs.isRaised(slots, head) };
+  checkSetting(access, { key: to, type: 'log', value: [], ...options });
+  const count = logs.size(slots, head);
+  const entries = logs.entriesOf(slots, head) as Entries;
+  moment.hold(entries.bytes);
+  const entryAt = entries.newest(count);
+  return () => {
+    const copy = new ImportedLog(access, to, options);
+    for (let i = 0; i < count; i++) {
+      if (i % ITEMS_PER_STEP === 0) longWork.noteProgress();
+      const entry = entryAt(i);
+      values.restart();
+      writeValueOf(values, entry);
+      copy.append(new EncodedValue(values.buffer.subarray(0, values.length)), { at: entry.time - entry.lift });
     }
   };
 }

@@ -46,7 +46,7 @@ export function copyWholeKey(store: StoreWithSteps, access: Access, from: string
   const { replica } = access;
   for (const cell of replica.cells.cellsOfKey(from)) replica.resolveTree(cell);
   const type = access.typeOf(from);
-  const copyTo = type === undefined ? undefined : copierOf(access, type, from);
+  const copyTo = type === undefined ? undefined : copierOf(access, type, from, to);
   // The other types have one cell. Their formats know their settings, and write the content as this node's own.
   if (type === undefined || copyTo === undefined)
     return writeWholeKey(store, access, to, readWholeKey(store, access, from));

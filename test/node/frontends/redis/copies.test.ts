@@ -63,6 +63,24 @@ it('SWAPDB keeps two counters whose scales differ', async () => {
   expect([store.counter('k', { scale: 2 }).value(), store.counter(`${markOf(1)}k`).value()]).toEqual([1.25, 7]);
 });
 
+it('a copy of a log does not replace one with another cap', async () => {
+  store.log('long', { cap: 9 }).append(1);
+  store.log('short', { cap: 2 }).append(2);
+  expect(String(await call('RENAME long short'))).toMatch('another cap');
+  expect([store.log('long').size(), store.log('short').last()[0].value]).toEqual([1, 2]);
+});
+
+it('SWAPDB exports a key only if the other database has its name too', async () => {
+  await call('SADD first a', 'SADD both b', 'SELECT 1', 'SADD second c', 'SADD both d', 'EXPIRE second 3600');
+  const imports = vi.spyOn(dataTypeOf('set').format, 'write');
+  await call('SWAPDB 0 1');
+  const { length } = imports.mock.calls;
+  vi.restoreAllMocks();
+  const contents = Object.fromEntries(store.keys().map((key) => [key, store.set(key).values().join()]));
+  expect(contents).toEqual({ [`${markOf(1)}first`]: 'a', [`${markOf(1)}both`]: 'b', second: 'c', both: 'd' });
+  expect([length, store.ttl('second') <= 3_600_000]).toEqual([1, true]);
+});
+
 const VALUES = ['text', 7, -0, null, { a: [1, 'é'] }, new Uint8Array([0, 255]), 'x'.repeat(1_100_000)];
 const valueAt = (i) => (i < VALUES.length ? VALUES[i] : VALUES[i % 6]);
 
@@ -99,6 +117,7 @@ const WRITES: [string, (key: string, i: number) => void][] = [
   ['map with all types of fields', addMixedField],
   ['document', (key, i) => store.map(key).assign({ z: i, f1: 'text', [`n${i % 20}`]: valueAt(i % 6), a: null })],
   ['stream', addToStream],
+  ['log', (key, i) => store.log(key, { cap: 599 }).append(i % 2 ? { id: i, state: 'up' } : valueAt(i))],
   ['register', (key, i) => store.register(key).set(valueAt(i))],
   ['sketch', (key, i) => store.unique(key).add(`${i}`)],
   ['doc', (key, i) => i < 9 && store.doc(key).transact((doc) => doc.getText('body').insert(0, `${i}`))],

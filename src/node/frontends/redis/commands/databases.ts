@@ -11,7 +11,7 @@ import { databaseOf, DATABASES, markOf } from '../../../../base/databases.js';
 import type { FrontendStore } from '../../../../store/api/frontend-store.js';
 import { hasOwnContent } from '../../../../store/api/key-types.js';
 import { type Commands, type Context, ONE_KEY } from '../execution/command.js';
-import { moveKey, sourceOf } from '../keys/copy-key.js';
+import { copyKey, moveKey, sourceOf } from '../keys/copy-key.js';
 import { RedisError } from '../resp/redis-error.js';
 import type { Request } from '../resp/request.js';
 
@@ -85,7 +85,8 @@ export function forEachKey(store: FrontendStore, database: number, prefix: strin
 }
 
 /** Exchanges all keys of the databases with these two marks, or none. Gauges and presences stay. */
-function swapDatabases({ store }: Context, [first, second]: readonly [string, string]): void {
+function swapDatabases(context: Context, [first, second]: readonly [string, string]): void {
+  const { store } = context;
   const names = new Set<string>();
   for (const mark of [first, second])
     forEachKey(store, databaseOf(mark), mark, (key) => {
@@ -93,9 +94,11 @@ function swapDatabases({ store }: Context, [first, second]: readonly [string, st
     });
   store.atomically(() => {
     for (const name of names) {
-      const [ofFirst, ofSecond] = [sourceOf(store, first + name), sourceOf(store, second + name)];
-      store.writeWholeKey(second + name, ofFirst);
-      store.writeWholeKey(first + name, ofSecond);
+      // One of the two goes from cell to cell. The other, which is often absent, must be held meanwhile.
+      const [from, to] = store.type(first + name) === undefined ? [second, first] : [first, second];
+      const replaced = sourceOf(store, to + name);
+      copyKey(context, from + name, to + name);
+      store.writeWholeKey(from + name, replaced);
     }
   });
 }
