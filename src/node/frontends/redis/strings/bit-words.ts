@@ -72,7 +72,7 @@ export function combineInto(result: Uint8Array, source: Uint8Array, operation: B
   for (; at + WORD_BYTES <= length; at += WORD_BYTES) {
     const a = to.getInt32(at, true);
     const b = from.getInt32(at, true);
-    to.setInt32(at, (a & b & both) ^ ((a ^ b) & either) ^ inverts, true);
+    to.setUint32(at, (a & b & both) ^ ((a ^ b) & either) ^ inverts, true);
   }
   for (; at < length; at++) {
     const [a, b] = [result[at] as number, source[at] as number];
