@@ -82,7 +82,10 @@ it.each(seeds(8))('every reader keeps the version that it has got (seed %i)', (s
     note(key, firsts.get(key));
   };
   const settle = () => {
-    for (const other of nodes.slice(1)) [lab.hold(us, other, false), lab.hold(other, us, false)];
+    for (const other of nodes.slice(1)) {
+      lab.hold(us, other, false);
+      lab.hold(other, us, false);
+    }
     lab.wait(2000);
     for (const { store } of nodes) for (const key of KEYS) expect(read(store, key)).toBe(expectedOf(model.get(key)));
   };
@@ -140,5 +143,5 @@ it.each(seeds(8))('every reader keeps the version that it has got (seed %i)', (s
   while (kept.length > 0) checkOldest();
   expect([watched.at(-1) === read(us.store, 'k'), watched.every((value) => versions.has(value))]).toEqual([true, true]);
   // A wrong base or checksum would otherwise be hidden by the whole value that follows.
-  if (!hasDeletions) expect(messages(NACK)).toEqual([]);
+  expect(hasDeletions ? [] : messages(NACK)).toEqual([]);
 });

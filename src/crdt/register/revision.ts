@@ -74,7 +74,8 @@ export class StoredValue {
   }
 
   get summary(): Summary {
-    return (this.string.summary ??= { checksum: undefined, flaws: undefined }) as Summary;
+    this.string.summary ??= { checksum: undefined, flaws: this.kind === ANY_STRING ? NO_FLAWS : undefined };
+    return this.string.summary as Summary;
   }
 
   /** Covers the body and its length. */
@@ -115,8 +116,7 @@ export class Revision {
 
   #countFlaws(): Flaws {
     const base = this.#base;
-    const before = base.kind === ANY_STRING ? NO_FLAWS : (base.summary.flaws ??= flawsOf(base.body));
-    const after = flawsAfter(before, this.#windows);
+    const after = flawsAfter((base.summary.flaws ??= flawsOf(base.body)), this.#windows);
     if (after.isExact || after.count > 0) return after;
     return flawsOf(this.#writeBody(new Uint8Array(this.length)));
   }
@@ -151,7 +151,7 @@ export class Revision {
     const { checksum, flaws } = base.summary;
     const summary: Summary = {
       checksum: checksum === undefined ? undefined : checksumAfter(checksum, parts),
-      flaws: keepsValue ? flaws : this.#flaws,
+      flaws: this.#flaws ?? (flaws && flawsAfter(flaws, parts)),
     };
     const string = base.string.revise({
       head: head.finish(),

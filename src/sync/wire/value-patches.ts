@@ -49,15 +49,18 @@ export function patchesOf(replica: Replica, cell: number, applied: VersionVector
   let patches: Map<number, Patch> | undefined;
   for (let slot = cells.head(cell); slot !== NO_SLOT; slot = slots.nextActive(slot)) {
     const stored = slots.value(slot);
-    const isLong = hasStoredValue(stored) && slots.arena.lengthOf(slots.reference(stored)) >= MIN_PATCHED_BYTES;
-    if (!isLong || !hasValue(slots, slot)) continue;
+    const length = hasStoredValue(stored) ? slots.arena.lengthOf(slots.reference(stored)) : 0;
+    if (length < MIN_PATCHED_BYTES || !hasValue(slots, slot)) continue;
     const { isCached, extension } = headerOf(slots, slot);
     // The peer may well have evicted the entry of a cache. A run of increments has a number.
     if (isCached || extension?.run !== undefined) continue;
     const [actor, version] = [slots.actor(slot), valueDotOf(slots, slot)];
     const seen = applied.get(actor);
     const changes = version <= seen ? { base: version, ranges: [] } : stringEdits.since(cell, actor, version, seen);
-    if (changes !== undefined) (patches ??= new Map()).set(slot, { ...changes, version });
+    if (changes === undefined) continue;
+    // A patch of most of the value would save little, and cost two checksums.
+    const patchedBytes = changes.ranges.reduce((sum, [start, end]) => sum + end - start, 0);
+    if (patchedBytes <= length / 2) (patches ??= new Map()).set(slot, { ...changes, version });
   }
   return patches;
 }

@@ -70,6 +70,14 @@ it('edits of more values than may be in flight remain patches', () => {
   expect(stateOf(eu, 'k9')[0]).toBe(`${LONG}x`);
 });
 
+it('an edit of most of a value travels whole, and so needs no base', () => {
+  const { nodes, messages, bytesOf } = aCluster();
+  const [us, eu] = nodes;
+  bytesOf(() => us.store.register('k').set(LONG));
+  bytesOf(() => (eu.store.delete('k'), run(us, 'setrange', 'k', 0, LONG.slice(9))));
+  expect([stateOf(eu), messages(NACK)]).toEqual([stateOf(us), []]);
+});
+
 it('a long series of edits never sends the value', () => {
   const { lab, nodes, bytesOf } = aCluster();
   const [us] = nodes;
