@@ -123,7 +123,7 @@ export class ByteArena {
     // A string without an owner cannot be moved later, so it goes to disk at once if memory is short.
     if (owner === NO_OWNER && this.#disk?.takesNew(length) === true)
       return this.#disk.add(bytes.subarray(start, start + length), owner);
-    if (length > MAX_BLOCK_BYTES) return this.keepLong(bytes.slice(start, start + length), owner);
+    if (length > MAX_BLOCK_BYTES) return this.keepLong(LongString.copyOf(bytes.subarray(start, start + length)), owner);
     const segment = this.#makeRoomFor(length);
     if (segment === undefined) return this.keepLong(bytes.slice(start, start + length), owner);
     const offset = takeBlock(segment);

@@ -8,12 +8,12 @@
  *   memory   room | head | body | room, which has only zeros
  *
  * Invariant: `holders` is never too low. If an arena is dropped without releasing its strings, that costs a copy.
- * Cost: that of the difference. A string is copied when its head or its body first grows, and then gets room for more.
+ * Cost: that of the difference. A string is copied when its head or its body outgrows its room, and then gets more.
  */
 import { assert } from '../../base/assert.js';
 
-/** Enough for the header of an expiry. */
-const MIN_HEAD_ROOM = 64;
+/** A new string has this much at each end: enough for the header of an expiry or an edit. */
+const MIN_ROOM = 64;
 /** The room of a growing body, and the most that a revision keeps beside its base, as a fraction of the length. */
 const SPARE = 1 / 8;
 
@@ -63,6 +63,14 @@ export class LongString {
     return string;
   }
 
+  static copyOf(bytes: Uint8Array): LongString {
+    const string = new LongString(MIN_ROOM, bytes.length, bytes.length + 2 * MIN_ROOM);
+    string.#memory = new Uint8Array(string.size);
+    string.#bytes = string.#memory.subarray(MIN_ROOM, MIN_ROOM + bytes.length);
+    string.#bytes.set(bytes);
+    return string;
+  }
+
   /** Valid until the string is released, unless it is lent. */
   get bytes(): Uint8Array {
     if (this.#base !== undefined) this.#applyDifference();
@@ -97,7 +105,7 @@ export class LongString {
     const length = head.length + bodyLength;
     const before = this.#start + bodyAt - head.length;
     const after = this.size - before - length;
-    const start = before < 0 ? MIN_HEAD_ROOM + (head.length >>> 1) : before;
+    const start = before < 0 ? MIN_ROOM + (head.length >>> 1) : before;
     const revision = new LongString(start, length, start + length + (after < 0 ? Math.ceil(SPARE * length) : after));
     // Revisions form no chain.
     if (this.#base !== undefined) this.#applyDifference();

@@ -14,7 +14,6 @@ export const WORD_BYTES = 4;
 export const MARGIN = 3;
 /** Counting ends here, because most binary strings have this many flaws in their first few words. */
 export const MANY_FLAWS = 32;
-const HIGH_BITS = 0x80808080 | 0;
 
 /** Each is undefined until it is needed. */
 export interface Summary {
@@ -38,26 +37,37 @@ export interface Window {
   readonly bytes: Uint8Array;
 }
 
+/** Aligned memory for a piece of a body. A `DataView` would move each short window out of V8's heap, which is slow. */
+const WORDS = new Int32Array(1024);
+const PIECE = new Uint8Array(WORDS.buffer);
+
 /** @param at the position of the bytes in their body */
 export function checksumOf(bytes: Uint8Array, at = 0): number {
-  const end = bytes.length - (bytes.length % WORD_BYTES);
   let sum = 0;
-  for (let i = 0; i < end; i += WORD_BYTES) sum = (sum + hashOf(wordAt(bytes, i), at + i)) | 0;
-  let last = 0;
-  for (let i = bytes.length - 1; i >= end; i--) last = (last << 8) | (bytes[i] as number);
-  return (sum + hashOf(last, at + end)) | 0;
+  for (let start = 0; start < bytes.length; start += PIECE.length) {
+    const piece = bytes.length <= PIECE.length ? bytes : bytes.subarray(start, start + PIECE.length);
+    const count = Math.ceil(piece.length / WORD_BYTES);
+    WORDS[count - 1] = 0;
+    PIECE.set(piece);
+    sum = (sum + sumOfHashes(count, at + start)) | 0;
+  }
+  return sum;
 }
 
-/** A `DataView` would move each short window out of V8's heap, which takes microseconds. */
-function wordAt(bytes: Uint8Array, at: number): number {
-  const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
-  return low | ((bytes[at + 2] as number) << 16) | ((bytes[at + 3] as number) << 24);
-}
-
-/** Each step can be reversed, so a change of one word always changes the sum. */
-function hashOf(word: number, at: number): number {
-  const product = Math.imul(word, Math.imul(at + 1, 0x9e3779b1));
-  return Math.imul(product ^ (product >>> 15), 0x85ebca6b);
+/**
+ * Each word is scrambled, and multiplied by its position plus 1. Both can be reversed, so a change of one word always
+ * changes the sum. Fletcher's running sums replace the multiplications, which are slow until TurboFan runs.
+ */
+function sumOfHashes(count: number, at: number): number {
+  let sum = 0;
+  let sumOfSums = 0;
+  for (let i = 0; i < count; i++) {
+    const word = WORDS[i] as number;
+    const shifted = word ^ (word << 13);
+    sum = (sum + (shifted ^ (shifted >>> 17))) | 0;
+    sumOfSums = (sumOfSums + sum) | 0;
+  }
+  return (Math.imul(sum, at + 1 + WORD_BYTES * count) - Math.imul(sumOfSums, WORD_BYTES)) | 0;
 }
 
 export function checksumAfter(checksum: number, windows: readonly Window[]): number {
@@ -72,7 +82,7 @@ export function flawsOf(bytes: Uint8Array, most: number = MANY_FLAWS): Flaws {
   const { length } = bytes;
   let count = 0;
   for (let at = 0; at < length && count < most;) {
-    if (at + WORD_BYTES <= length && (wordAt(bytes, at) & HIGH_BITS) === 0) at += WORD_BYTES;
+    if (at + WORD_BYTES <= length && isAsciiWord(bytes, at)) at += WORD_BYTES;
     else {
       const end = endOfCharacter(bytes, at, length);
       if (end === at) count++;
@@ -80,6 +90,12 @@ export function flawsOf(bytes: Uint8Array, most: number = MANY_FLAWS): Flaws {
     }
   }
   return { count, isExact: count < most };
+}
+
+function isAsciiWord(bytes: Uint8Array, at: number): boolean {
+  return (
+    ((bytes[at] as number) | (bytes[at + 1] as number) | (bytes[at + 2] as number) | (bytes[at + 3] as number)) < 0x80
+  );
 }
 
 /** The count is 0 or less if the edit has mended all flaws that were counted. */

@@ -50,10 +50,10 @@ it.each([
   ['SETBIT', (us, i) => run(us, 'setbit', 'k', 800, i % 2)],
   ['BITFIELD', (us) => run(us, 'bitfield', 'k', 'incrby', 'u13', '1005', 77)],
   ['a transaction with an edit', (us) => us.store.atomically(() => run(us, 'append', 'k', 'é'))],
-])('%s copies the value at neither node, once it has room', (_, change) => {
+])('%s copies the value at neither node', (_, change) => {
   const { nodes, bytesOf } = aCluster();
-  bytesOf(() => nodes[0].store.register('k').set(LONG));
-  const memories = new Set();
+  bytesOf(() => nodes[0].store.register('k').set(Buffer.from(LONG)));
+  const memories = new Set(nodes.map(memoryAt));
   for (let i = 0; i < 10; i++) {
     bytesOf(() => change(nodes[0], i));
     for (const node of nodes) memories.add(memoryAt(node));
