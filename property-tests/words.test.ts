@@ -42,6 +42,14 @@ it('bits are counted, found and combined', () => {
   }
 });
 
+it('long strings are combined across the ends of their pieces', () => {
+  const random = Random.seeded(1);
+  const [result, source] = [bytesOf(random, 20_010), bytesOf(random, 20_001)];
+  const expected = result.map((a, i) => a ^ (source[i] ?? 0));
+  combineInto(result, source, 'xor');
+  expect(Buffer.compare(result, expected)).toBe(0);
+});
+
 it('a text becomes the JSON that JSON.stringify makes', () => {
   for (const random of seeds(1000).map((seed) => Random.seeded(seed))) {
     const characters = ['"', '\\', '\n', '\0', '\x1f', ' ', '!', '#', '[', ']', '\x7f', 'é', '¢', '😀'];

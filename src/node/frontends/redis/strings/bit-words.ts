@@ -60,23 +60,30 @@ export function positionOfBit(bytes: Uint8Array, value: number, firstBit: number
   return -1;
 }
 
+/** Aligned memory for a piece of each operand. Writing to a `DataView` is five times slower until TurboFan runs. */
+const [TARGET, OPERAND] = [new Int32Array(2048), new Int32Array(2048)];
+const [TARGET_BYTES, OPERAND_BYTES] = [new Uint8Array(TARGET.buffer), new Uint8Array(OPERAND.buffer)];
+
 /** Changes `result`, which is at least as long as `source`. A shorter source counts as padded with zeros. */
 export function combineInto(result: Uint8Array, source: Uint8Array, operation: BitOperation): void {
-  const [to, from] = [viewOf(result), viewOf(source)];
+  for (let start = 0; start < source.length; start += OPERAND_BYTES.length) {
+    const piece = source.subarray(start, start + OPERAND_BYTES.length);
+    OPERAND_BYTES.set(piece);
+    TARGET_BYTES.set(result.subarray(start, start + piece.length));
+    combineWords(Math.ceil(piece.length / WORD_BYTES), operation);
+    result.set(TARGET_BYTES.subarray(0, piece.length), start);
+  }
+  if (operation === 'and') result.fill(0, source.length);
+}
+
+function combineWords(count: number, operation: BitOperation): void {
   // Each operation is (a & b & both) ^ ((a ^ b) & either) ^ inverts, so that the loop has no branch.
   const both = operation === 'and' || operation === 'or' ? -1 : 0;
   const either = operation === 'and' ? 0 : -1;
   const inverts = operation === 'not' ? -1 : 0;
-  const { length } = source;
-  let at = 0;
-  for (; at + WORD_BYTES <= length; at += WORD_BYTES) {
-    const a = to.getInt32(at, true);
-    const b = from.getInt32(at, true);
-    to.setUint32(at, (a & b & both) ^ ((a ^ b) & either) ^ inverts, true);
+  for (let i = 0; i < count; i++) {
+    const a = TARGET[i] as number;
+    const b = OPERAND[i] as number;
+    TARGET[i] = (a & b & both) ^ ((a ^ b) & either) ^ inverts;
   }
-  for (; at < length; at++) {
-    const [a, b] = [result[at] as number, source[at] as number];
-    result[at] = (a & b & both) ^ ((a ^ b) & either) ^ inverts;
-  }
-  if (operation === 'and') result.fill(0, length);
 }
