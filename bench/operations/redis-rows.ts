@@ -22,7 +22,8 @@ const SAMPLES: Partial<Record<Cost, string>> = {
     | EXPIRE @map 6$i0 | PEXPIRE @map 6$i0000 | EXPIREAT @map ${LATER} | PEXPIREAT @map ${LATER}000 | PERSIST @map | TTL @map | PTTL @map
     | EXPIRETIME @map | PEXPIRETIME @map | MULTI ; DISCARD | exists @key ; DBSIZE | SELECT 0 | PING | ECHO x | TIME | LASTSAVE | ROLE | WAIT 0 0
     | OBJECT ENCODING @map | CLIENT ID | HELLO 2 | exists @key ; INFO | CONFIG GET maxmemory | SLOWLOG LEN | LATENCY LATEST | MODULE LIST | ACL WHOAMI | COMMAND COUNT`,
-  k: `SET @out x | SETNX @out x | SETEX @out 60 x | PSETEX @out 60000 x | MSET @out x | MSETNX @out x | MGET @key:1 @key:2
+  k: `APPEND @register x | SETRANGE @register 5 y | SETBIT @register 9 0 | BITFIELD @register INCRBY u8 0 1
+    | SET @out x | SETNX @out x | SETEX @out 60 x | PSETEX @out 60000 x | MSET @out x | MSETNX @out x | MGET @key:1 @key:2
     | GETRANGE @register 5 14 | SUBSTR @register 5 14 | BITFIELD_RO @register GET u8 0 | HSET @map m$i x | HMSET @map m$i x | HDEL @map m$i
     | HMGET @map m0 m$i | HRANDFIELD @map 3 | HSCAN @map 0 COUNT 10 | HTTL @map ${FIELD} | HPTTL @map ${FIELD} | HEXPIRETIME @map ${FIELD}
     | HPEXPIRETIME @map ${FIELD} | HGETDEL @map ${FIELD} | SADD @set new$i | SREM @set m$i | SPOP @set | SMISMEMBER @set m0 m$i | SRANDMEMBER @set 3
@@ -49,8 +50,8 @@ const SAMPLES: Partial<Record<Cost, string>> = {
     | ZMPOP 1 @sorted MIN | BZMPOP 1 1 @sorted MIN | ZRANGESTORE @out @sorted 0 9 | ZRANDMEMBER @sorted 3 | XADD @stream * a b | XDEL @stream 1-$i
     | XTRIM @stream MINID 1-$i | XREADGROUP GROUP g ann COUNT 10 STREAMS @stream 1-5 | XACK @stream g 1-$i | XCLAIM @stream g bob 0 1-$i
     | XAUTOCLAIM @stream g bob 0 1-$i COUNT 2 | GEOADD @geo 1 1 new$i | GEOSEARCHSTORE @out @geo FROMMEMBER m1 BYRADIUS 1 km`,
-  n: `GET @register | GETSET @register x | GETDEL @register | GETEX @register EX 60 | DELEX @register IFEQ x | APPEND @register x | SETRANGE @register 5 y
-    | SETBIT @register 9 0 | BITFIELD @register INCRBY u8 0 1 | BITCOUNT @register | BITPOS @register 1 | BITOP NOT @out @register
+  n: `GET @register | GETSET @register x | GETDEL @register | GETEX @register EX 60 | DELEX @register IFEQ x
+    | BITCOUNT @register | BITPOS @register 1 | BITOP NOT @out @register
     | HKEYS @map | HVALS @map | HGETALL @map | LINSERT @list BEFORE none x | LREM @list 0 none | LPOS @list none | SMEMBERS @set
     | SUNION @set @set2 | SINTER @set @set2 | SDIFF @set @set2 | SUNIONSTORE @out @set @set2 | SINTERSTORE @out @set @set2 | SDIFFSTORE @out @set @set2
     | SINTERCARD 2 @set @set2 | ZINTERCARD 2 @sorted @sorted2 | MG.WINDOW.SUM @window 3600000 | MG.WINDOW.TODAY @window UTC
