@@ -87,3 +87,19 @@ it('status says how much a member holds while it is down', () => {
   lab.wait(2000);
   expect(problems()).toEqual([]);
 });
+
+it('a region gets its standby rights from the one that a small debit elsewhere has made the richest', () => {
+  const { lab, nodes } = paidIn(['us', 'eu', 'ap'], 'minimal');
+  const [us, eu, ap] = nodes.map(balanceAt);
+  const rights = () => rightsByRegion(nodes[0]).toSorted((a, b) => a - b);
+  const [, ofEu, ofUs] = rights();
+  // `us` stays a little richer than `eu`, and becomes too busy to give.
+  for (let left = ofUs - 5050; left > 0; left -= 900, lab.run(50)) us.decrement(Math.min(left, 900));
+  eu.increment(5000 - ofEu);
+  ap.decrement(100);
+  lab.run(200);
+  expect(rights()).toEqual([1067, 5000, 5050]);
+  us.decrement(100);
+  lab.wait(30_000);
+  expect(rights()[0]).toBeGreaterThan(us.value() / 10);
+});

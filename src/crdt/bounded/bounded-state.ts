@@ -59,6 +59,12 @@ export function takeMergedSpender(slots: Slots, head: number): number | undefine
   return typeof merged === 'number' ? merged : undefined;
 }
 
+/** Makes the next `takeMergedSpender` return undefined. */
+export function ignoreNextSpender(slots: Slots, head: number): void {
+  const state = stateOf(slots, head);
+  if (state !== undefined) state.merged = 'more';
+}
+
 export function generationOf(slots: Slots, head: number): number {
   for (let slot = head; slot !== NO_SLOT; slot = slots.next(slot))
     if (slots.actor(slot) !== CELL) return slots.value(slot);

@@ -150,18 +150,25 @@ export function standbyFraction(regions: number, policy: StandbyPolicy = 'minima
   return policy === 'even' ? 1 / (regions + 1) : Math.min(STANDBY_FRACTION, 1 / (2 * regions));
 }
 
+/** One of `regions` others has `held` of `total` rights. */
+interface Holdings {
+  readonly total: number;
+  readonly held: number;
+  readonly regions: number;
+}
+
+export function lacksStandby({ total, held, regions }: Holdings): boolean {
+  return total * LEAST_FRACTION >= 1 && held < total * Math.min(LEAST_FRACTION, standbyFraction(regions));
+}
+
 /**
- * How many rights to give unasked to one of `regions` others, which has `held` of `total`. Together they get at most
- * half, and the giver keeps what it needs, so rights do not travel back and forth.
+ * How many rights to give unasked to another region. Together they get at most half, and the giver keeps what it needs,
+ * so rights do not travel back and forth.
  */
-export function standbyGift(
-  { total, held, regions }: { readonly total: number; readonly held: number; readonly regions: number },
-  unused: number,
-  need: Need,
-): number {
-  const fraction = standbyFraction(regions);
-  if (total * LEAST_FRACTION < 1 || held >= total * Math.min(LEAST_FRACTION, fraction)) return 0;
-  const target = Math.ceil(total * fraction);
+export function standbyGift(holdings: Holdings, unused: number, need: Need): number {
+  if (!lacksStandby(holdings)) return 0;
+  const { total, held, regions } = holdings;
+  const target = Math.ceil(total * standbyFraction(regions));
   const rest = unused - (target - held);
   return rest >= target && shortfall(need, rest) <= 0 ? target - held : 0;
 }
@@ -171,12 +178,7 @@ export function standbyGift(
  * what it needs.
  */
 export function evenGift(
-  {
-    total,
-    held,
-    own,
-    regions,
-  }: { readonly total: number; readonly held: number; readonly own: number; readonly regions: number },
+  { total, held, own, regions }: Holdings & { readonly own: number },
   unused: number,
   need: Need,
 ): number {
