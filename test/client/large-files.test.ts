@@ -77,6 +77,12 @@ describe('an envelope of more than 16 MB', () => {
     [`{"data":${LIST.slice(0, -1)}`, {}, /ends before the closing bracket/],
     [`{"data":${LIST},"id":1}`, {}, /longer than 16 MB/],
     [`{"data":${LIST.slice(0, -1)},7]}`, {}, /longer than 16 MB/],
+    [
+      `{"pages":[{"calls":${LIST.replaceAll('},{', '}]},{"calls":[{')}}]}`,
+      { path: 'pages.*.calls' },
+      /must be an array/,
+    ],
+    [`{"eu":{"a":{"calls":${LIST}}},"us":[{"calls":0},{"calls":[{}]}]}`, { path: '*.*.calls' }, /must be an array/],
     [`{"data":${LIST},"done":tru}`, {}, /invalid JSON/],
   ])('is refused before its first record (%#)', async (content, options, message) => {
     await expect(readRecords(Readable.from([Buffer.from(content)]), options).next()).rejects.toThrow(message);
@@ -103,6 +109,8 @@ describe('an envelope of more than 16 MB', () => {
     ['{"data":[{"id":1,@},{"id":2,@},{"id":3,@}],"meta":{"links":[{},{},{},{}]}}', {}],
     ['{"a":{"data":[{@},{@},{@}]},"users":{"17":{"n":1},"18":{"n":2}}}', {}],
     ['{"pages":[[{@},{@}],[{@}]],"links":[{}]}', {}],
+    ['{"range":{"from":{"$date":1},"to":{"$date":2}},"a":{"data":[{"id":1,@},{"id":2,@},{"id":3,@}]}}', {}],
+    ['{"eu":{"a":{"calls":[{"id":1,@},{"id":2,@},{"id":3,@}]}},"links":[{"to":{},"calls":7}]}', { path: '*.*.calls' }],
     ['{"meta":{"log":[{@},{@},{@}]},"data":[{"id":1},{"id":2},{"id":3}]}', {}],
   ])('is read like a short one: %s', async (text, options) => {
     const expected = await outcomeOf(text.replaceAll('@', '"long":""'), options);

@@ -32,6 +32,8 @@ const ID_KEY = /^[\d-]|\d.*\d|^[a-z\d]{20,}$/i;
 
 /** For an array in a sketch (long-envelope.ts): how many items other than null it lacks. */
 export const omittedItems: WeakMap<object, number> = new WeakMap();
+/** Stands for an array or object within an item of such an array. Every path that reaches it ends there. */
+export const OMITTED: object = {};
 
 /**
  * The records within the object; undefined if it is a record itself. Errors: BAD_ARGUMENT.
@@ -151,6 +153,8 @@ function select(value: object, path: string, keys: readonly string[]): Found[] {
     const step = [key, '*'].find((one) => path === one || path.startsWith(`${one}.`));
     if (step === undefined || typeof part !== 'object' || part === null) return [];
     const matched = step === key || Array.isArray(value) ? keys : [...keys, key];
-    return path === step ? [{ value: part, keys: matched }] : select(part, path.slice(step.length + 1), matched);
+    return path === step || part === OMITTED
+      ? [{ value: part, keys: matched }]
+      : select(part, path.slice(step.length + 1), matched);
   });
 }

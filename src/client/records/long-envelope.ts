@@ -6,7 +6,7 @@
 import { type ParsedTokenInfo, TokenParser, TokenType } from '@streamparser/json';
 import { describeValue, isPlainObject } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
-import { keyOf, listsAt, omittedItems, pathWithin } from './json-envelope.js';
+import { keyOf, listsAt, OMITTED, omittedItems, pathWithin } from './json-envelope.js';
 import { type FileRecord, MAX_RECORD_CHARACTERS, type RecordOptions } from './record-format.js';
 import { idNamesIn } from './record-ids.js';
 
@@ -14,7 +14,8 @@ type Doc = FileRecord['doc'];
 
 /** What the sketch of an array shows already. */
 interface Seen {
-  readonly names: Set<string>;
+  /** The names of fields, and whether one has had an array or object. */
+  readonly names: Map<string, boolean>;
   readonly kinds: Set<string>;
 }
 
@@ -22,6 +23,10 @@ export const MAX_MEGABYTES: number = MAX_RECORD_CHARACTERS >> 20;
 /** What an inner list counts towards the length of a sketch, which limits its memory. */
 const INNER_LIST_CHARACTERS = 100;
 const ID_NAME = /^_?id$/i;
+
+function isNested(value: unknown): boolean {
+  return typeof value === 'object' && value !== null;
+}
 
 /** Passes the tokens of each outermost array to a parser of its own. */
 export class OutermostArrays {
@@ -53,7 +58,7 @@ export class OutermostArrays {
 /** The first reading. */
 export class EnvelopeSketch {
   readonly #options: RecordOptions;
-  readonly #parser = new TokenParser({ paths: ['$', '$.*'] });
+  readonly #parser = new TokenParser();
   readonly #outermost: OutermostArrays;
   /** The sketches of the outermost arrays, in the order of the file. */
   readonly #arrays: unknown[][] = [];
@@ -62,15 +67,17 @@ export class EnvelopeSketch {
   /** About the length of the sketch as text. */
   #characters = 0;
 
-  /** @param read is called for each item of an array, and returns its value */
+  /** @param read is called for each item of an array and each innermost object, and returns its value */
   constructor(options: RecordOptions, read: (item: unknown) => unknown) {
     this.#options = options;
-    this.#parser.onValue = ({ value, key }) => {
+    this.#parser.onValue = ({ value, key, parent, stack }) => {
       if (key === undefined) this.#doc = value as Doc;
-      else this.#names.push(key as string);
+      // Extended JSON writes a date or a number as an object.
+      else if (isPlainObject(value) && !Object.values(value).some(isNested)) (parent as Doc)[key] = read(value);
+      if (stack.length === 1) this.#names.push(key as string);
     };
     this.#outermost = new OutermostArrays(() => {
-      const [array, seen] = [[] as unknown[], { names: new Set<string>(), kinds: new Set<string>() }];
+      const [array, seen] = [[] as unknown[], { names: new Map<string, boolean>(), kinds: new Set<string>() }];
       this.#arrays.push(array);
       // The parser takes the array for a value that is complete.
       this.#parser.write({ token: TokenType.NULL, value: array as unknown as null });
@@ -101,13 +108,15 @@ export class EnvelopeSketch {
   #addItem(array: unknown[], { names, kinds }: Seen, item: unknown, index: number): void {
     // An inner list cannot be read, but a shorter one must not be chosen in its place.
     if (Array.isArray(item) && item.some(isPlainObject)) {
-      omittedItems.set((array[index] = [{}]), item.length - 1);
+      omittedItems.set((array[index] = [OMITTED]), item.length - 1);
       this.#characters += INNER_LIST_CHARACTERS;
       return;
     }
     const fields = isPlainObject(item) ? Object.entries(item) : undefined;
     const ids = fields?.filter(([name]) => ID_NAME.test(name)) ?? [];
-    const added = fields?.filter(([name]) => !names.has(name)).map(([name]) => [name, 0] as const) ?? [];
+    const added = (fields ?? [])
+      .filter(([name, part]) => (isNested(part) ? names.get(name) !== true : !names.has(name)))
+      .map(([name, part]) => [name, isNested(part) ? OMITTED : 0] as const);
     // An id that equals the index makes a field for the index needless.
     const kind = JSON.stringify(fields ? ids.map(([name, id]) => [name, String(id) === `${index}`]) : item === null);
     if (added.length === 0 && kinds.has(kind)) {
@@ -115,7 +124,7 @@ export class EnvelopeSketch {
       return;
     }
     kinds.add(kind);
-    for (const [name] of added) names.add(name);
+    for (const [name, part] of added) names.set(name, part === OMITTED);
     if (fields === undefined) array[index] = item === null ? null : 0;
     else array[index] = Object.fromEntries([...added, ...ids]);
     this.#characters += JSON.stringify(array[index]).length;
