@@ -161,6 +161,18 @@ describe('a subscription to a doc', () => {
     expect(receive().value).toEqual(followed.doc.toJSON());
   });
 
+  it('is not charged for ever more memory while a long map is replaced', () => {
+    const followed = new FollowedDoc();
+    const root = followed.editor().getMap('m');
+    const receive = followed.subscriber();
+    const charges = Array.from({ length: 20 }, (_, round) => {
+      root.set('rows', new Y.Map(times((i) => [`k${i}`, round])));
+      expect(receive().value.m.rows.k7).toBe(round);
+      return followed.topic.bytes;
+    });
+    expect(Math.max(...charges)).toBeLessThan(10 * charges[0]);
+  });
+
   it('leaves no listener on the Yjs document when it ends', () => {
     const followed = new FollowedDoc();
     followed.editor().getText('t').insert(0, 'word');

@@ -37,6 +37,8 @@ const MAX_OUTLINED_DEPTH = 24;
 /** Approximate memory of a segment besides its bytes, and of the name of a field in an outline. */
 const SEGMENT_BYTES = 600;
 const NAME_BYTES = 50;
+/** Outlines only grow, so the document is converted anew when their memory has doubled, and grown by this much more. */
+const TOLERATED_BYTES = 1 << 20;
 
 /** What an element says about the type of its root. These runs are only counted. */
 const [OF_TEXT, OF_XML, OF_ARRAY] = [2, 3, 4];
@@ -85,6 +87,7 @@ class Conversion {
   #hasEnded = false;
   /** Also counts the outlines of deleted types, until the document is converted anew. */
   usedBytes = 0;
+  #maxBytes: number | undefined;
 
   constructor(doc: Y.Doc, encode: Encode) {
     this.#doc = doc;
@@ -94,7 +97,7 @@ class Conversion {
   }
 
   follows(doc: Y.Doc): boolean {
-    return doc === this.#doc && !this.#hasEnded;
+    return doc === this.#doc && !this.#hasEnded && this.usedBytes <= (this.#maxBytes ?? Infinity);
   }
 
   end(): void {
@@ -117,7 +120,9 @@ class Conversion {
     for (const range of this.#changes.slice()) yield* this.#markRange(...range);
     // Removed only now, because the read may be abandoned during a pause.
     this.#changes.splice(0, count);
-    return headed(ANY_OBJECT, yield* this.#roots.convert((name) => this.#root(name)));
+    const roots = yield* this.#roots.convert((name) => this.#root(name));
+    this.#maxBytes ??= 2 * this.usedBytes + TOLERATED_BYTES;
+    return headed(ANY_OBJECT, roots);
   }
 
   *#markRange(client: number, from: number, end: number): Steps<void> {
