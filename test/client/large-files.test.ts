@@ -88,6 +88,10 @@ describe('an envelope of more than 16 MB', () => {
     await expect(readRecords(Readable.from([Buffer.from(content)]), options).next()).rejects.toThrow(message);
   });
 
+  it('is refused if its second reading differs', async () => {
+    await expect(recordsIn(`{"data":${LIST}}`, { reread: () => Readable.from([]) })).rejects.toThrow(/has changed/);
+  });
+
   /** The notes, and the records or the error. */
   async function outcomeOf(content, given, canReread) {
     const notes = [];

@@ -55,6 +55,8 @@ export class JsonRecords implements RecordFormat {
   /** The text so far, while the file's first object may prove to be a long envelope, or is one from a pipe. */
   #texts: string[] | undefined;
   #keptCharacters = 0;
+  /** By how many characters the first reading is ahead of the second. */
+  #lead = 0;
   /** Exists during the first reading of a long envelope. */
   #sketch: EnvelopeSketch | undefined;
   secondReading: RecordFormat['secondReading'];
@@ -131,6 +133,9 @@ export class JsonRecords implements RecordFormat {
 
   read(text: string, isLast: boolean): FileRecord[] {
     this.#mayBeExtended ||= text.includes('$');
+    this.#lead += this.secondReading === undefined ? text.length : -text.length;
+    if (isLast && this.secondReading !== undefined && this.#lead !== 0)
+      throw new MerganserError('BAD_ARGUMENT', 'the file has changed between its two readings; import a copy of it');
     try {
       this.#keep(text);
       this.#tokenize(text);
