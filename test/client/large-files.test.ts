@@ -88,6 +88,12 @@ describe('an envelope of more than 16 MB', () => {
     await expect(readRecords(Readable.from([Buffer.from(content)]), options).next()).rejects.toThrow(message);
   });
 
+  it('may have many short lists of like records', async () => {
+    const users = Array.from({ length: 1800 }, (_, id) => [`user ${id}`, [{ id, ['name'.repeat(2500)]: 1 }]]);
+    const records = await recordsIn(JSON.stringify(Object.fromEntries(users)), { path: '*' });
+    expect(records.map(({ id }) => Number(id))).toEqual(users.map((_, id) => id));
+  });
+
   it('is refused if its second reading differs', async () => {
     await expect(recordsIn(`{"data":${LIST}}`, { reread: () => Readable.from([]) })).rejects.toThrow(/has changed/);
   });

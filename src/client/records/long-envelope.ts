@@ -8,7 +8,7 @@ import { describeValue, isPlainObject } from '../../base/argument.js';
 import { MerganserError } from '../../base/error.js';
 import { keyOf, listsAt, OMITTED, omittedItems, pathWithin } from './json-envelope.js';
 import { type FileRecord, MAX_RECORD_CHARACTERS, type RecordOptions } from './record-format.js';
-import { idNamesIn } from './record-ids.js';
+import { ID_SEPARATOR, idNamesIn } from './record-ids.js';
 
 type Doc = FileRecord['doc'];
 
@@ -20,8 +20,9 @@ interface Seen {
 }
 
 export const MAX_MEGABYTES: number = MAX_RECORD_CHARACTERS >> 20;
-/** What an inner list counts towards the length of a sketch, which limits its memory. */
+/** What an inner list and a shared item count towards the length of a sketch, which limits its memory. */
 const INNER_LIST_CHARACTERS = 100;
+const ITEM_CHARACTERS = 10;
 const ID_NAME = /^_?id$/i;
 
 function isNested(value: unknown): boolean {
@@ -63,6 +64,8 @@ export class EnvelopeSketch {
   /** The sketches of the outermost arrays, in the order of the file. */
   readonly #arrays: unknown[][] = [];
   readonly #names: string[] = [];
+  /** The sketches of items by their text, because the arrays of a file usually have the same ones. */
+  readonly #items = new Map<string, object>();
   #doc: Doc | undefined;
   /** About the length of the sketch as text. */
   #characters = 0;
@@ -73,7 +76,8 @@ export class EnvelopeSketch {
     this.#parser.onValue = ({ value, key, parent, stack }) => {
       if (key === undefined) this.#doc = value as Doc;
       // Extended JSON writes a date or a number as an object.
-      else if (isPlainObject(value) && !Object.values(value).some(isNested)) (parent as Doc)[key] = read(value);
+      else if (isPlainObject(value) && !Object.values(value).some(isNested))
+        (parent as Record<string, unknown>)[key] = read(value);
       if (stack.length === 1) this.#names.push(key as string);
     };
     this.#outermost = new OutermostArrays(() => {
@@ -113,7 +117,11 @@ export class EnvelopeSketch {
       return;
     }
     const fields = isPlainObject(item) ? Object.entries(item) : undefined;
-    const ids = fields?.filter(([name]) => ID_NAME.test(name)) ?? [];
+    // The value of an id matters only if it may be the key of its record.
+    const mayBeKey = (id: unknown): boolean => `${ID_SEPARATOR}${String(id)}`.endsWith(`${ID_SEPARATOR}${index}`);
+    const ids = (fields ?? [])
+      .filter(([name]) => ID_NAME.test(name))
+      .map(([name, id]) => [name, isNested(id) ? OMITTED : mayBeKey(id) ? id : null] as const);
     const added = (fields ?? [])
       .filter(([name, part]) => (isNested(part) ? names.get(name) !== true : !names.has(name)))
       .map(([name, part]) => [name, isNested(part) ? OMITTED : 0] as const);
@@ -126,8 +134,17 @@ export class EnvelopeSketch {
     kinds.add(kind);
     for (const [name, part] of added) names.set(name, part === OMITTED);
     if (fields === undefined) array[index] = item === null ? null : 0;
-    else array[index] = Object.fromEntries([...added, ...ids]);
-    this.#characters += JSON.stringify(array[index]).length;
+    else array[index] = this.#shared(Object.fromEntries([...added, ...ids]));
+    this.#characters += ITEM_CHARACTERS;
+  }
+
+  #shared(item: object): object {
+    const text = JSON.stringify(item);
+    const known = this.#items.get(text);
+    if (known !== undefined) return known;
+    this.#items.set(text, item);
+    this.#characters += text.length;
+    return item;
   }
 
   /**
