@@ -26,6 +26,8 @@ export interface IntendedDifference {
   readonly needs: readonly RegExp[];
   /** How many steps each of `needs` must match; 1 by default. */
   readonly steps?: number;
+  /** Matches the whole story, with a line for each step. */
+  readonly story?: RegExp;
   /** Matches no step. */
   readonly without?: RegExp;
   /** These match the two results below the story. */
@@ -222,7 +224,7 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     what: 'refusal',
     needs: [/^await cut\(/, /decrement/],
     steps: 2,
-    without: /^(?!await)/,
+    story: /decrement.*\nawait heal\(\)\nawait cut[^\n]*\nawait [^\n]*decrement[^\n]*$/s,
     before: /^accepted$/,
     now: /^INSUFFICIENT_RIGHTS$/,
   },

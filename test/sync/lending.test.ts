@@ -70,7 +70,7 @@ describe.each(['in one region', 'across regions'])('%s', (place) => {
   const areRegions = place === 'across regions';
   const regions = (paidIn: Deposits) => linkedNodes(paidIn, areRegions);
 
-  it('a small debit of a large balance is examined only at its own node, when its use has ended', () => {
+  it('a small debit of a large balance is examined once at each node, and once more when its use has ended', () => {
     const { lab, nodes } = regions({ us: 1_000_000, eu: 0 });
     lab.run(QUIET_AFTER_MS);
     const rebalances = vi.spyOn(Rebalancer.prototype, 'rebalance');
@@ -78,34 +78,7 @@ describe.each(['in one region', 'across regions'])('%s', (place) => {
     lab.run(2 * QUIET_AFTER_MS);
     const settled = rebalances.mock.results.map(({ value }) => value.isSettled);
     rebalances.mockRestore();
-    expect(settled).toEqual([true]);
-  });
-
-  it('small debits use up a balance without a refusal, and most are not examined', () => {
-    const { lab, nodes } = regions({ us: 1_000_000, eu: 0 });
-    const rebalances = vi.spyOn(Rebalancer.prototype, 'rebalance');
-    for (let i = 0; i < 700; i++) {
-      accountAt(nodes[0] as LabNode).decrement(1000);
-      lab.run(400);
-    }
-    const { length } = rebalances.mock.calls;
-    rebalances.mockRestore();
-    expect(length).toBeLessThan(700);
-  });
-
-  it.each([
-    ['a deposit', (account: Bounded) => account.increment(1)],
-    ['a lower bound', (account: Bounded) => account.lowerMin(-1)],
-    ['a gift', (account: Bounded) => account.transfer('eu', 1)],
-  ])('a small debit that arrives with %s is examined', (_, change) => {
-    const { lab, nodes } = regions({ us: 1_000_000, eu: 0 });
-    const [us, eu] = nodes as [LabNode, LabNode];
-    lab.run(QUIET_AFTER_MS);
-    const queued = vi.spyOn(eu.store.rights.absentHolders, 'examine');
-    change(accountAt(us));
-    accountAt(us).decrement(1);
-    lab.run(500);
-    expect(queued).toHaveBeenCalled();
+    expect(settled).toEqual([false, true, true]);
   });
 
   describe('a region that needs rights of others', () => {

@@ -34,12 +34,10 @@ export interface BoundedState {
    * the row. Local to a replica.
    */
   ownLimits: PublishedLimits | undefined;
-  /** What merges have changed since `takeMergedSpender`: only the spending of this actor, nothing, or more. Local too. */
-  merged: number | 'nothing' | 'more';
 }
 
 export function stateWithoutRows(bounds: Bounds): BoundedState {
-  return { bounds, rows: new Rows(), transfersDots: undefined, ownLimits: undefined, merged: 'more' };
+  return { bounds, rows: new Rows(), transfersDots: undefined, ownLimits: undefined };
 }
 
 /** @param dot of the write of this row */
@@ -48,21 +46,6 @@ export function setRow(state: BoundedState, actor: number, dot: number, row: Row
   if (countTransfers(row) <= FEW_WRITERS) state.transfersDots?.delete(actor);
   else if (!haveSameTransfers(before, row)) (state.transfersDots ??= new Map()).set(actor, dot);
   state.rows.set(actor, row);
-}
-
-/** The actor whose spending is all that merges have changed since the last call; undefined if there is no such actor. */
-export function takeMergedSpender(slots: Slots, head: number): number | undefined {
-  const state = stateOf(slots, head);
-  if (state === undefined) return undefined;
-  const { merged } = state;
-  state.merged = 'nothing';
-  return typeof merged === 'number' ? merged : undefined;
-}
-
-/** Makes the next `takeMergedSpender` return undefined. */
-export function ignoreNextSpender(slots: Slots, head: number): void {
-  const state = stateOf(slots, head);
-  if (state !== undefined) state.merged = 'more';
 }
 
 export function generationOf(slots: Slots, head: number): number {

@@ -40,20 +40,11 @@ import { copyState, generationOf, rowsOf, setGeneration, stateOf, stateWithoutRo
 import { addObject, objectInCell, recordDot, removeObject } from '../memory/cell-object.js';
 import { mergeLatest } from '../merge/chain.js';
 import type { Crdt } from '../crdt.js';
-import {
-  areSameBounds,
-  type Bounds,
-  EMPTY_ROW,
-  position,
-  type Row,
-  type Side,
-  joinBounds,
-  withDurableOnly,
-} from './escrow.js';
+import { type Bounds, EMPTY_ROW, position, type Row, type Side, joinBounds, withDurableOnly } from './escrow.js';
 import { type Limits, PublishedLimits } from './published-limits.js';
 import { NO_SLOT, type Slots } from '../memory/slots.js';
 import type { VersionVector } from '../version-vector.js';
-import { hasOnlySpent, withTransfersOf } from './rows.js';
+import { withTransfersOf } from './rows.js';
 
 export { rowOf, rowsOf } from './bounded-state.js';
 
@@ -200,13 +191,10 @@ function mergeBoundsAndRows(slots: Slots, head: number, otherSlots: Slots, other
   if (theirs === undefined) return head;
   const existing = stateOf(slots, head);
   const mine = existing ?? stateWithoutRows(theirs.bounds);
-  const bounds = joinBounds(mine.bounds, theirs.bounds);
-  if (!areSameBounds(bounds, mine.bounds)) [mine.bounds, mine.merged] = [bounds, 'more'];
+  mine.bounds = joinBounds(mine.bounds, theirs.bounds);
   for (const [actor, row] of theirs.rows) {
     if (existing !== undefined && !isOtherRowNewer(actor, slots, head, otherSlots, otherHead)) continue;
-    const before = mine.rows.get(actor) ?? EMPTY_ROW;
-    const whole = theirs.briefRows?.has(actor) === true ? withTransfersOf(row, before) : row;
-    mine.merged = mine.merged === 'nothing' && hasOnlySpent(before, whole, bounds) ? actor : 'more';
+    const whole = theirs.briefRows?.has(actor) === true ? withTransfersOf(row, mine.rows.get(actor) ?? EMPTY_ROW) : row;
     setRow(mine, actor, otherSlots.dot(otherSlots.find(otherHead, actor)), whole);
   }
   return existing === undefined ? addObject(slots, head, mine) : head;

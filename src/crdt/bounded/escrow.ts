@@ -172,17 +172,6 @@ export function withUse(row: Row): Row {
   return row.isUsed ? row : { ...row, isUsed: true };
 }
 
-/** The side with a bound, unless both have one. Spending there creates no rights. */
-export function onlySideOf({ min, max }: Bounds): Side | undefined {
-  if (min === undefined) return 'up';
-  return max === undefined ? 'down' : undefined;
-}
-
-export function areSameBounds(a: Bounds, b: Bounds): boolean {
-  const haveSameOriginal = a.original && b.original ? areSameBounds(a.original, b.original) : a.original === b.original;
-  return a.min === b.min && a.max === b.max && a.initial === b.initial && haveSameOriginal;
-}
-
 export function withDurableOnly(row: Row): Row {
   return row.isDurableOnly ? row : { ...row, isDurableOnly: true };
 }

@@ -1,7 +1,7 @@
 /** The rows of a bounded counter by actor, and what is derived from all of them. Rows are replaced, but never removed. */
 import type { ActorTable } from '../../base/actor.js';
 import { addExactly, type ExactSum } from '../../base/exact-sum.js';
-import { type Account, type Bounds, onlySideOf, position, type RightsByActor, type Row, SIDES } from './escrow.js';
+import { type Bounds, type RightsByActor, type Row, SIDES } from './escrow.js';
 import { Ledger } from './ledger.js';
 
 /** With up to this many rows, a ledger would double the memory of a counter, and is quickly built again. */
@@ -56,25 +56,8 @@ export function haveSameTransfers(a: Row, b: Row): boolean {
   );
 }
 
-/** Whether a row differs from an earlier one only by rights that were spent, and that have created no others. */
-export function hasOnlySpent(before: Row, row: Row, bounds: Bounds): boolean {
-  const side = onlySideOf(bounds);
-  if (side === undefined || position(row, side) <= position(before, side)) return false;
-  const isSame =
-    before.isUsed === row.isUsed && before.parts === row.parts && before.isDurableOnly === row.isDurableOnly;
-  return isSame && SIDES.every((one) => haveSameTotals(before[one], row[one])) && haveSameTransfers(before, row);
-}
-
-function haveSameTotals(a: Account, b: Account): boolean {
-  return (
-    a.publishedLimit === b.publishedLimit && a.requested === b.requested && a.awaited === b.awaited && a.lost === b.lost
-  );
-}
-
 function areEqual(a: RightsByActor, b: RightsByActor): boolean {
-  if (a === b || a.size !== b.size) return a === b;
-  for (const [actor, n] of a) if (b.get(actor) !== n) return false;
-  return true;
+  return a === b || (a.size === b.size && [...a].every(([actor, n]) => b.get(actor) === n));
 }
 
 export function countTransfers({ down, up }: Row): number {

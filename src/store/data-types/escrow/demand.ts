@@ -49,11 +49,6 @@ export class Demand {
     return this.recentUse > 0 || this.hasRefused;
   }
 
-  /** The most that `recentUse` can be after the next `update`. */
-  get mostRecentUse(): number {
-    return this.recentUse + this.#spentSinceUpdate;
-  }
-
   /** When `recentUse` drops to 0 at the latest, without further operations. */
   get idleAt(): number {
     return this.#spentAt + IDLE_MS;

@@ -106,19 +106,6 @@ export function isAmple(account: AccountView): boolean {
   return 2 * account.recentUse <= unusedRights(account) / 4 && account.requestedTotal <= account.received;
 }
 
-/**
- * Whether a node that can still spend `lead` of all `total` unused rights would keep its limit and request nothing. It
- * follows from the rules below, because the node has at least `lead` and at most `total` rights.
- */
-export function isLeadAmple(lead: number, total: number, recentUse: number): boolean {
-  return lead > total / 8 + 1 && 8 * recentUse <= lead;
-}
-
-/** Whether the region of such a node needs no gift for an outage, under the policy `minimal`. */
-export function coversStandby(lead: number, total: number): boolean {
-  return lead >= total * LEAST_FRACTION;
-}
-
 /** The limit to publish. Each change is a write, so the present limit stays unless it is far from the best one. */
 export function limitToPublish(account: AccountView): number {
   const { position, publishedLimit, isLimitPending, refusedAmount } = account;
@@ -150,25 +137,18 @@ export function standbyFraction(regions: number, policy: StandbyPolicy = 'minima
   return policy === 'even' ? 1 / (regions + 1) : Math.min(STANDBY_FRACTION, 1 / (2 * regions));
 }
 
-/** One of `regions` others has `held` of `total` rights. */
-interface Holdings {
-  readonly total: number;
-  readonly held: number;
-  readonly regions: number;
-}
-
-export function lacksStandby({ total, held, regions }: Holdings): boolean {
-  return total * LEAST_FRACTION >= 1 && held < total * Math.min(LEAST_FRACTION, standbyFraction(regions));
-}
-
 /**
- * How many rights to give unasked to another region. Together they get at most half, and the giver keeps what it needs,
- * so rights do not travel back and forth.
+ * How many rights to give unasked to one of `regions` others, which has `held` of `total`. Together they get at most
+ * half, and the giver keeps what it needs, so rights do not travel back and forth.
  */
-export function standbyGift(holdings: Holdings, unused: number, need: Need): number {
-  if (!lacksStandby(holdings)) return 0;
-  const { total, held, regions } = holdings;
-  const target = Math.ceil(total * standbyFraction(regions));
+export function standbyGift(
+  { total, held, regions }: { readonly total: number; readonly held: number; readonly regions: number },
+  unused: number,
+  need: Need,
+): number {
+  const fraction = standbyFraction(regions);
+  if (total * LEAST_FRACTION < 1 || held >= total * Math.min(LEAST_FRACTION, fraction)) return 0;
+  const target = Math.ceil(total * fraction);
   const rest = unused - (target - held);
   return rest >= target && shortfall(need, rest) <= 0 ? target - held : 0;
 }
@@ -178,7 +158,12 @@ export function standbyGift(holdings: Holdings, unused: number, need: Need): num
  * what it needs.
  */
 export function evenGift(
-  { total, held, own, regions }: Holdings & { readonly own: number },
+  {
+    total,
+    held,
+    own,
+    regions,
+  }: { readonly total: number; readonly held: number; readonly own: number; readonly regions: number },
   unused: number,
   need: Need,
 ): number {

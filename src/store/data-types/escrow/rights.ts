@@ -17,8 +17,7 @@
  *
  * A counter is *settled* if it needs no attention until it changes again. Any other one stays in `#unsettled`, and is
  * checked again with exponential back-off. One with ample rights is *resting*: it is checked only once more, when its
- * recent use has ended. So a debit among many balances causes no series of checks. A debit that leaves its node well
- * below its limit is *routine*: it moves no rights, so it queues a settled or resting counter at no node.
+ * recent use has ended. So a debit among many balances causes no series of checks.
  *
  * Example: `us` sells the last of its seats, and the next sale is refused. `noteRefused` records the demand, and the
  * next step writes a request for rights into the counter. When `eu` merges that write, its next step gives some of its
@@ -35,10 +34,10 @@
  *
  * Cost: nothing for counters that are not in use.
  */
-import { bounded, boundsOf, distanceToBound, isDurableOnly, publishedLimits } from '../../../crdt/bounded/bounded.js';
+import { bounded, isDurableOnly, publishedLimits } from '../../../crdt/bounded/bounded.js';
 import { hasFreeParts } from '../../../crdt/bounded/bounded-rights.js';
-import { generationOf, rowOf, takeMergedSpender } from '../../../crdt/bounded/bounded-state.js';
-import { type Bounds, onlySideOf, position, type Side } from '../../../crdt/bounded/escrow.js';
+import { generationOf } from '../../../crdt/bounded/bounded-state.js';
+import type { Bounds, Side } from '../../../crdt/bounded/escrow.js';
 import { ALL_PARTS, hasPart, NO_PARTS, type PartSet } from '../../../crdt/bounded/escrow-parts.js';
 import { startOrEvict } from '../../replica/cluster-view.js';
 import type { Replica } from '../../replica/replica.js';
@@ -50,7 +49,7 @@ import { InitialRights } from './initial-rights.js';
 import { OwnRights } from './own-rights.js';
 import { PreviousActors } from './previous-actors.js';
 import { type RebalanceOutcome, Rebalancer } from './rebalancer.js';
-import { coversStandby, isLeadAmple, MAX_CHECK_MS } from './rights-policy.js';
+import { MAX_CHECK_MS } from './rights-policy.js';
 import { FrozenCounters } from './frozen-counters.js';
 import { FormerMembers } from './former-members.js';
 import { Standby } from './standby.js';
@@ -87,7 +86,6 @@ interface UnsettledCounter {
   declaredBounds: Bounds | undefined;
   /** Whether a published limit waited for its backup at the last check. */
   isLimitPending: boolean;
-  isResting: boolean;
   nextCheckAt: number;
   /** The interval after the next check, in milliseconds. */
   intervalMs: number;
@@ -127,7 +125,7 @@ export class Rights {
   readonly #queue = new Set<number>();
   /** By cell. */
   readonly #unsettled = new Map<number, UnsettledCounter>();
-  /** The cells in `#unsettled` that are not resting, and some that have settled or come to rest since the last search. */
+  /** The cells in `#unsettled` that are not resting, and some that have left it since the last search. */
   readonly #restless = new Set<number>();
   /** The time of the last call of `run`. The store has no monotonic clock, so handles use this time too. */
   #now = 0;
@@ -167,7 +165,7 @@ export class Rights {
     this.#handover = new Handover(replica, writer, this.#previousActors);
     this.own = new OwnRights(replica, this.#previousActors, this.#initialRights, this.#formerMembers);
     replica.onMerge.add(bounded.tag, (cell, hasNewDots) => {
-      if (hasNewDots && !this.#hasMergedRoutineDebit(cell)) this.#queue.add(cell);
+      if (hasNewDots) this.#queue.add(cell);
     });
     // Forget the counters whose cells are garbage-collected.
     replica.onDrop.add((dropped) => {
@@ -207,39 +205,9 @@ export class Rights {
 
   /** Records a completed operation. */
   noteSpent(cell: number, side: Side, n: number): void {
-    const known = this.#unsettled.get(cell);
-    const counter = known ?? this.#ensureUnsettled(cell);
-    const demand = counter.demands[side];
-    demand.noteSpent(n, this.#now);
-    const rest = this.#restAfterDebit(cell, this.#replica.self, known);
-    if (rest?.side !== side || !isLeadAmple(rest.lead, rest.total, demand.mostRecentUse)) this.rebalanceSoon(cell);
-    else if (known === undefined) [counter.isResting, counter.nextCheckAt] = [true, demand.idleAt];
-  }
-
-  #hasMergedRoutineDebit(cell: number): boolean {
-    const { actors, cells, self, slots } = this.#replica;
-    const spender = takeMergedSpender(slots, cells.head(cell));
-    if (spender === undefined || spender === self || actors.isHidden(spender)) return false;
-    const rest = this.#restAfterDebit(cell, spender, this.#unsettled.get(cell));
-    return rest !== undefined && coversStandby(rest.lead, rest.total);
-  }
-
-  /** What an actor can still spend under its limit, and all nodes together. Undefined if no debit is routine now. */
-  #restAfterDebit(
-    cell: number,
-    actor: number,
-    counter: UnsettledCounter | undefined,
-  ): { side: Side; lead: number; total: number } | undefined {
-    if (!this.#hasCounters || counter?.isResting === false || this.standby.policy !== 'minimal') return undefined;
-    const { cells, slots } = this.#replica;
-    const head = cells.head(cell);
-    const bounds = boundsOf(slots, head);
-    const side = bounds && onlySideOf(bounds);
-    // A rebalance is what makes a node record its witnesses.
-    if (bounds === undefined || side === undefined || isDurableOnly(slots, head)) return undefined;
-    const row = rowOf(slots, head, actor);
-    const lead = row[side].publishedLimit - position(row, side);
-    return { side, lead, total: distanceToBound(slots, head, bounds, side) };
+    const counter = this.#unsettled.get(cell) ?? this.#ensureUnsettled(cell);
+    counter.demands[side].noteSpent(n, this.#now);
+    this.rebalanceSoon(cell);
   }
 
   /** Records an operation that was refused for lack of rights, so that this node requests more. */
@@ -364,9 +332,11 @@ export class Rights {
     this.#lastSearchAt = this.#now;
     const includesResting = this.#now - this.#lastRestingSearchAt >= RESTING_SEARCH_MS;
     if (includesResting) this.#lastRestingSearchAt = this.#now;
-    for (const cell of this.#restless) if (this.#unsettled.get(cell)?.isResting !== false) this.#restless.delete(cell);
-    for (const cell of includesResting ? this.#unsettled.keys() : this.#restless)
-      if ((this.#unsettled.get(cell) as UnsettledCounter).nextCheckAt <= this.#now) this.rebalanceSoon(cell);
+    for (const cell of includesResting ? this.#unsettled.keys() : this.#restless) {
+      const counter = this.#unsettled.get(cell);
+      if (counter === undefined) this.#restless.delete(cell);
+      else if (counter.nextCheckAt <= this.#now) this.rebalanceSoon(cell);
+    }
   }
 
   #rebalanceQueuedCounters(): void {
@@ -377,6 +347,8 @@ export class Rights {
       queue.delete(cell);
       const counter = this.#ensureUnsettled(cell);
       const { isSettled, isResting } = this.#rebalance(cell, counter);
+      if (isSettled || isResting === true) this.#restless.delete(cell);
+      else this.#restless.add(cell);
       if (isSettled) this.#unsettled.delete(cell);
       else if (isResting === true)
         counter.nextCheckAt = Math.max(counter.demands.down.idleAt, counter.demands.up.idleAt);
@@ -391,8 +363,6 @@ export class Rights {
     // A rollback may have removed the tombstone that the handle has restored.
     if (counter.declaredBounds !== undefined) this.deleted.prepare(cell);
     const outcome = this.#rebalancer.rebalance(cell, counter.demands, counter.declaredBounds, this.#now);
-    counter.isResting = outcome.isResting === true;
-    if (!counter.isResting) this.#restless.add(cell);
     // The turn of this node to give must not wait for the back-off.
     const isAwaited = counter.demands.down.isAwaited || counter.demands.up.isAwaited;
     if (outcome.hasWritten || isAwaited) counter.intervalMs = MIN_CHECK_MS;
@@ -425,12 +395,12 @@ export class Rights {
       generation,
       declaredBounds: undefined,
       isLimitPending: false,
-      isResting: false,
       nextCheckAt: this.#now,
       intervalMs: MIN_CHECK_MS,
     };
     // Delete first, so that a recreated counter moves to the end of the map, and is queued last like any new one.
     this.#unsettled.delete(cell);
+    this.#restless.add(cell);
     this.#unsettled.set(cell, counter);
     return counter;
   }

@@ -12,10 +12,10 @@ import { type Bounds, rightsInParts, type Side } from '../../../crdt/bounded/esc
 import { ALL_PARTS, withoutParts } from '../../../crdt/bounded/escrow-parts.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Demand } from './demand.js';
-import { ignoreNextSpender, rowOf } from '../../../crdt/bounded/bounded-state.js';
+import { rowOf } from '../../../crdt/bounded/bounded-state.js';
 import { unusedRightsOf } from './giving.js';
 import type { StandbyPolicy } from '../../../base/standby-policies.js';
-import { evenGift, lacksStandby, standbyGift, standbyFraction } from './rights-policy.js';
+import { evenGift, standbyGift, standbyFraction } from './rights-policy.js';
 import type { RowChange } from './row-change.js';
 
 export class Standby {
@@ -84,7 +84,7 @@ export class Standby {
       (unusedOf(actor) - change.unused(side) || actors.compare(self, actor)) > 0;
     const isEven = this.policy === 'even';
     const rivals = isEven ? running.filter((actor) => this.#neighbours.includes(actor)) : running;
-    const isRichest = !rivals.some(isRicher);
+    if (rivals.some(isRicher)) return;
     const regions = this.#regions.length;
     // Initial rights that nobody has taken belong to the other nodes already.
     const free = withoutParts(ALL_PARTS, takenParts(slots, head) | change.row.parts);
@@ -103,9 +103,7 @@ export class Standby {
       : distanceToBound(slots, head, bounds, side);
     for (const members of this.#regions) {
       const holdings = { total, held: heldBy(members), own: own(), regions };
-      const gift = isRichest ? (isEven ? evenGift : standbyGift)(holdings, change.unused(side), demand) : 0;
-      // Even a routine debit elsewhere (rights.ts) can make this node the giver.
-      if (gift === 0 && lacksStandby(holdings)) ignoreNextSpender(slots, head);
+      const gift = (isEven ? evenGift : standbyGift)(holdings, change.unused(side), demand);
       if (gift === 0) continue;
       // A member that has begun to stop since the last update would take the gift with it.
       const serving = replica.cluster.servers().map((name) => actors.actorNamed(name));

@@ -1,8 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import {
   type Requester,
-  isAmple,
-  isLeadAmple,
   limitToPublish,
   rightsToGive,
   type AccountView,
@@ -34,18 +32,6 @@ function settled(outlook: AccountView): AccountView {
   }
   throw new Error('the policy does not settle');
 }
-
-it('a node whose lead is ample neither raises its limit nor requests rights', () => {
-  const wrong: AccountView[] = [];
-  for (let total = 1; total <= 130; total++)
-    for (let unused = 1; unused <= total; unused++)
-      for (let lead = 1; lead <= unused; lead++)
-        for (const recentUse of [0, lead / 8, lead / 4].filter((use) => isLeadAmple(lead, total, use))) {
-          const account = { ...RESTING, totalRights: unused, publishedLimit: lead, standbyTotal: total, recentUse };
-          if (limitToPublish(account) > lead || totalToRequest(account) > 0 || !isAmple(account)) wrong.push(account);
-        }
-  expect(wrong.slice(0, 1)).toEqual([]);
-});
 
 describe('the published amount', () => {
   it('is a quarter of the rights, and up to half under use', () => {
