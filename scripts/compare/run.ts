@@ -31,6 +31,8 @@ interface Notes {
 
 const UNAWAITED_MS = 4;
 const REST_MS = 4 * ONE_WAY_MS;
+/** After a network partition, the rights that a refused debit has asked for move at the next check of their counter. */
+const RIGHTS_MS = 3000;
 /** The period of an idle node. */
 const TICK_MS = 100;
 const ANSWER_MS = 120_000;
@@ -89,6 +91,7 @@ async function takeSteps(world: World, steps: readonly Step[], { refusals, stage
     moveDate(world, pending.length === 0 ? second : 0);
     pending.push(forms.length === 0 ? call() : call().catch(refused));
     await (isAwaited ? rest() : pass(UNAWAITED_MS));
+    if (code === 'heal()' && [...refusals.values()].includes('INSUFFICIENT_RIGHTS')) await pass(RIGHTS_MS);
     if (code === 'heal()') stages.set(i + 1, inspect(await dataOf(cluster.client(cluster.running[0]!)), WHOLE));
   }
   if (pending.length > 0) await rest();

@@ -134,7 +134,6 @@ function matches(row: IntendedDifference, { program, difference }: Failure): boo
     row.before.test(difference.before) &&
     row.now.test(difference.now) &&
     row.needs.every((pattern) => lines.filter((line) => pattern.test(line)).length >= (row.steps ?? 1)) &&
-    row.story?.test(lines.join('\n')) !== false &&
     !lines.some((line) => row.without?.test(line))
   );
 }

@@ -26,8 +26,6 @@ export interface IntendedDifference {
   readonly needs: readonly RegExp[];
   /** How many steps each of `needs` must match; 1 by default. */
   readonly steps?: number;
-  /** Matches the whole story, with a line for each step. */
-  readonly story?: RegExp;
   /** Matches no step. */
   readonly without?: RegExp;
   /** These match the two results below the story. */
@@ -217,15 +215,5 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     needs: [/(list|stream|quantiles|top)\(|PUSH|XADD|lists\//, /loseAnswers|id: |MG\.ONCE|^(?!await).*durable/],
     before: /^(list|stream|quantiles|top) /,
     now: /^(list|stream|quantiles|top) |^absent$/,
-  },
-  {
-    issue: 'BX',
-    corrects: 'nothing: in both releases, the phase of a timer decides whether rights move between two cuts',
-    what: 'refusal',
-    needs: [/^await cut\(/, /decrement/],
-    steps: 2,
-    story: /decrement.*\nawait heal\(\)\nawait cut[^\n]*\nawait [^\n]*decrement[^\n]*$/s,
-    before: /^accepted$/,
-    now: /^INSUFFICIENT_RIGHTS$/,
   },
 ];
