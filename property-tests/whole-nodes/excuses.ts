@@ -34,6 +34,7 @@ export const EXCUSES = {
   'erased use': 'Rights can be used twice if crashes erase every record of a use.',
   'second primary':
     'A crash of the primary, or a network partition within its region, can give out a job, lock or ID twice.',
+  'late primary': 'So can a stop of all nodes, if the others serve again before the one that has stopped last.',
 } as const;
 
 export type Excuse = keyof typeof EXCUSES;

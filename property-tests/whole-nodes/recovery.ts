@@ -45,6 +45,7 @@ export async function checkHealth(world: World): Promise<void> {
     (!problem.startsWith('memory was too short') && excuse(world, 'lost machine', hasLostMachine)) ||
     (problem.startsWith('CLOCK_SKEW') && excuse(world, 'wrong clock', world.plan.skewMs > 0)) ||
     (/frozen/.test(problem) && excuse(world, 'frozen rights', world.incidents.since(0, 'crash', 'disk').length > 0)) ||
+    (/frozen/.test(problem) && excuse(world, 'move in a split', world.excuses.has('move in a split'))) ||
     (/for the evicted/.test(problem) && excuse(world, 'given up', world.mayHaveBeenFull(0))) ||
     (/memory/i.test(problem) && excuse(world, 'full', world.mayHaveBeenFull(0)));
   await world.eventually('healthy', () => {

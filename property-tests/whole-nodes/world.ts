@@ -114,6 +114,8 @@ export class World implements Environment {
   /** With `hasOneSeed`: the seeds of each node, and the nodes whose folders name the members. */
   readonly #invitations = new Map<string, string[]>();
   readonly #joined = new Set<string>();
+  /** The node that has stopped after all others, until it is ready again. It may have writes that they lack. */
+  #lastToStop: string | undefined;
   #lastNode = 0;
 
   constructor(program: Program, seed: number, fixed: Partial<Plan> = {}) {
@@ -237,6 +239,8 @@ export class World implements Environment {
         () => (process.isReady = true),
         () => this.loop.pass(500),
       );
+    if (this.#lastToStop === process.name) this.#lastToStop = undefined;
+    if (this.#lastToStop !== undefined) this.incidents.note('early start', [process.name], 0);
     if (this.plan.hasDisks && !node.parts.replicator.membership.members.isEmpty) this.#joined.add(process.name);
   }
 
@@ -304,6 +308,7 @@ export class World implements Environment {
       process.isAlive = false;
       handover.until = this.loop.now;
       const isLast = this.running.every(({ isEnding, isReady }) => isEnding === true || isReady !== true);
+      if (isLast && this.processes.has(name)) this.#lastToStop = name;
       const knowsNobody = node.parts.replicator.membership.members.isEmpty;
       const { closeFailure } = node.exit;
       if (!this.#mayFailToClose(name, handover.from, isLast)) {

@@ -115,10 +115,17 @@ class Queue {
   #noteGrant(name: string, grant: Grant): void {
     const world = this.#world;
     const earlier = this.#grants.get(name);
+    const hasStartedEarly = ({ sentAt }: Grant): boolean =>
+      world.incidents.since(sentAt, 'early start').some(({ from }) => from >= sentAt);
     if (
       earlier !== undefined &&
       earlier.region === grant.region &&
-      !excuse(world, 'second primary', this.#mayRepeat({ ...earlier, sentAt: Math.min(earlier.sentAt, grant.sentAt) }))
+      !excuse(
+        world,
+        'second primary',
+        this.#mayRepeat({ ...earlier, sentAt: Math.min(earlier.sentAt, grant.sentAt) }),
+      ) &&
+      !excuse(world, 'late primary', !this.#hasQuorum && !earlier.isEverywhere && hasStartedEarly(earlier))
     )
       throw new CheckFailed(`granted: ${name} was given out twice`);
     if (earlier?.isEverywhere !== true) this.#grants.set(name, grant);
