@@ -85,12 +85,18 @@ class Model {
 
   // The rule `is whole`.
 
-  /** The evidence of a deletion is its tombstones. A repair that removes the twin of a `set` leaves none. */
+  /**
+   * The evidence of a deletion is its tombstones. A repair that removes a `set` leaves none, because an update beside it may
+   * belong to a new life of the key, as in the story "created anew, and updated".
+   */
   get #mustBeWhole(): boolean {
     const { type, dropsTombstones } = this.#history.setting;
     const isTwin = (one: Effect): boolean => this.#effects.some((other) => other !== one && other.name === one.name);
+    const isUpdatedBeforeRepair = (set: Effect): boolean =>
+      this.#effects.some(({ write, past }) => write.verb === 'updates' && past.has(set)) &&
+      this.#effects.some((one) => one.write.verb === 'deletes' && this.#precedes(set, one) && !one.past.has(set));
     const mayLeaveFields = (one: Effect): boolean =>
-      one.write.verb === 'increments' || (one.write.verb === 'sets' && isTwin(one));
+      one.write.verb === 'increments' || (one.write.verb === 'sets' && (isTwin(one) || isUpdatedBeforeRepair(one)));
     return (
       ['row', 'document'].includes(type) && !dropsTombstones && !this.#effects.some(mayLeaveFields) && this.#isClear
     );
@@ -145,7 +151,18 @@ class Model {
   // The rules `expires` and `is new`.
 
   get #mustExpire(): boolean {
-    return !this.#effects.some((one) => isPermanent(one) || this.#missesOwnDeletion(one));
+    return !this.#effects.some(
+      (one) => isPermanent(one) || this.#missesOwnDeletion(one) || this.#findsOnlyDeleted(one),
+    );
+  }
+
+  /** Whether an increment follows a deletion, and has found no expiry and nothing that stays. It then creates the key too. */
+  #findsOnlyDeleted({ found, past, write }: Effect): boolean {
+    const deletions = this.#effects.filter((one) => one.write.verb === 'deletes');
+    const isDeleted = (one: Execution): boolean =>
+      !['sets', 'increments'].includes(one.write.verb) || deletions.some((deletion) => deletion.past.has(one));
+    const followsDeletion = deletions.some((one) => past.has(one));
+    return write.verb === 'increments' && found.ttl === 'never' && followsDeletion && [...past].every(isDeleted);
   }
 
   /** Whether its client has deleted the key before, and its node had no execution of that deletion. */
@@ -165,11 +182,16 @@ class Model {
       (isPermanent(one) &&
         one.found.ttl === undefined &&
         [...one.past].some(({ write }) => write.verb === 'deletes')) ||
-      (one.write.verb === 'increments' && this.#missesOwnDeletion(one) && timed.every(isDeleted));
+      (one.write.verb === 'increments' && this.#missesOwnDeletion(one) && timed.every(isEnded));
     const isDeleted = (one: Effect): boolean =>
       this.#effects.some((other) => other.write.verb === 'deletes' && this.#precedes(one, other));
+    // A duplicate of an earlier deletion ends no life.
+    const isEnded = (one: Effect): boolean =>
+      this.#effects.some(
+        (other) => other.write.verb === 'deletes' && this.#precedes(one, other) && !this.#precedes(other, one),
+      );
     const isBefore = (other: Effect, one: Effect): boolean =>
-      one.past.has(other) || (other.write.client === one.write.client && other.attempt < one.attempt);
+      one.past.has(other) || (other.write.client === one.write.client && other.attempt < one.attempt && isEnded(other));
     return this.#effects.some(
       (one) => isCreation(one) && !isDeleted(one) && timed.every((other) => isBefore(other, one)),
     );

@@ -131,6 +131,12 @@ export function isPermanent(slots: Slots, head: number): boolean {
   return slot !== NO_SLOT && slots.value(slot) === NEVER;
 }
 
+/** Whether the mark of a new life hides all other times. */
+export function isNewLife(slots: Slots, head: number): boolean {
+  const slot = latestSlot(slots, head);
+  return slot !== NO_SLOT && isRestored(slots, slot) && timeIn(slots, slot) === NEVER;
+}
+
 /** Removes all times that this replica has seen. */
 export function clear(slots: Slots, head: number, actor: number, dot: number): number {
   return overwrite(slots, head, actor, dot, REMOVED, NUMBERS);

@@ -10,7 +10,7 @@
  *   a failover      A client deletes a key at `us`, and writes to it at `eu`, which lacks the deletion. That write began a new
  *                   life, so `eu` writes the mark instead. It also replaces its restored time if it hears of the move later.
  *   two creations   Both regions create the key, and `eu` gives it a time, which the mark of `us` hides. `eu` sets it again,
- *                   unless it has passed. A renewal of the key that `us` has removed stays hidden.
+ *                   unless it has passed, or a repair removes it. A renewal of the key that `us` has removed stays hidden.
  *
  * The node of a kept time, or its heir, clears it once no concurrent write can arrive. A survivor may be a duplicate, which a
  * repair removes at any later time (ids/repairs/). Its restored time is then kept again, for writes that are on their way.
@@ -28,6 +28,7 @@ import {
   expiry,
   givenTime,
   isKept,
+  isNewLife,
   isRestored,
   keep,
   keptSlot,
@@ -59,6 +60,8 @@ export class KeptExpiries {
    * time, they have the writes that had arrived before.
    */
   readonly #stripped = new Map<string, VersionVector | undefined>();
+  /** Those of them whose hidden time may be that of a stale version. They wait for its repair. */
+  readonly #postponed = new Map<string, VersionVector>();
   /** By expiry cell, oldest first: the dot with which this node has given a key its first time, while a member may lack that. */
   readonly #newlyTimed = new Map<number, number>();
   /** By member: up to which dot it had this node's writes before it made any write that has yet to arrive. */
@@ -107,7 +110,8 @@ export class KeptExpiries {
   run(now: number): void {
     const { ids, replica } = this.#access;
     const isSweep =
-      now >= this.#nextSweepAt && replica.expiryIndex.kept.size + this.#restored.size + this.#newlyTimed.size > 0;
+      now >= this.#nextSweepAt &&
+      replica.expiryIndex.kept.size + this.#restored.size + this.#newlyTimed.size + this.#postponed.size > 0;
     if ((!isSweep && this.#stripped.size === 0) || !mayWriteInBackground(replica, this.#access, 'joined')) return;
     let test: HasMovedOn | undefined;
     const hasMovedOn: HasMovedOn = (write) => (test ??= ids?.order.testOfMovedClients())?.(write) === true;
@@ -117,6 +121,7 @@ export class KeptExpiries {
       const isSettled = this.#testOfSettled();
       const sizeBefore = this.#restored.size;
       this.#forgetSettledTimes();
+      for (const [key, arrived] of takeSome(this.#postponed)) this.#giveBack(key, arrived, hasMovedOn);
       for (const [key, deletion] of takeSome(this.#restored)) this.#review(key, deletion, isSettled, hasMovedOn);
       hasBacklog = this.#sweep(isSettled) || sizeBefore - this.#restored.size > KEYS_PER_STEP / 2;
       this.#nextSweepAt = hasBacklog ? now : now + SWEEP_MS;
@@ -160,14 +165,16 @@ export class KeptExpiries {
     const time = timeIn(slots, latest);
     if (isKept(slots, latest) && time !== NEVER && this.#hasOwnWrite(key)) {
       const deletion = { actor: slots.actor(latest), dot: slots.dot(latest) };
-      const isNewLife = hasMovedOn(deletion);
-      this.#write(cell, restore, isNewLife ? NEVER : time);
-      if (!isNewLife) this.#restored.set(key, deletion);
-    } else if (isRestored(slots, latest) && time === NEVER && arrived !== undefined) {
+      const beginsLife = hasMovedOn(deletion);
+      this.#write(cell, restore, beginsLife ? NEVER : time);
+      if (!beginsLife) this.#restored.set(key, deletion);
+    } else if (isNewLife(slots, cells.head(cell)) && arrived !== undefined) {
       const given = givenTime(slots, cells.head(cell));
       // The other creation may have come after this time. A later write of this node may have gone to the new key.
       const isAhead = given !== undefined && given > this.#access.replica.expiryIndex.clock.now();
-      if (isAhead && this.#hasOwnWrite(key, arrived)) this.#write(cell, expireAt, given);
+      if (!isAhead) return;
+      if (this.#access.ids?.hasStaleVersionsAt([key]) === true) this.#postponed.set(key, arrived);
+      else if (this.#hasOwnWrite(key, arrived)) this.#write(cell, expireAt, given);
     }
   }
 

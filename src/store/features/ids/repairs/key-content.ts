@@ -3,6 +3,7 @@ import { NEVER } from '../../../../base/expiry-time.js';
 import { NO_SLOT } from '../../../../crdt/memory/slots.js';
 import { touchOf } from '../../../../crdt/register/register-writes.js';
 import { register } from '../../../../crdt/register/register.js';
+import { expiry, isNewLife } from '../../../../crdt/scalars/expiry.js';
 import { LIVE } from '../../../replica/cells/cells.js';
 import type { Replica } from '../../../replica/replica.js';
 import { type CellVersions, type Dot, dotsAt, type Place, versionsAt } from '../../../data-types/versions.js';
@@ -42,6 +43,12 @@ export class KeyContent {
   get until(): number {
     const { cells, expiryIndex } = this.#replica;
     return Math.min(NEVER, ...cells.cellsOfKey(this.#key).map((cell) => expiryIndex.timeOf(cell)));
+  }
+
+  /** Whether somebody has created the key anew, which hides its earlier expiries. */
+  get hasNewLife(): boolean {
+    const { cells, slots } = this.#replica;
+    return isNewLife(slots, cells.head(cells.findKey(expiry.tag, this.#key)));
   }
 
   hasExpiry(): boolean {

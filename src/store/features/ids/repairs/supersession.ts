@@ -26,6 +26,8 @@ export interface Overwrite {
   readonly write: number;
   /** Whether the SDK has sent it to another node before. */
   readonly isRepetition: boolean;
+  /** Whether its client has since written at another node, which may have lacked it. */
+  hasMovedOn(): boolean;
 }
 
 /** The executions of a write with an id. A single one is the duplicate of an execution whose receipt is gone. */
@@ -45,6 +47,8 @@ export interface Evidence {
   /** Milliseconds since 1970. */
   readonly now: number;
   twinsOf(execution: Execution): Twins | undefined;
+  /** Like `Overwrite.hasMovedOn`, for any overwrite or removal. */
+  hasMovedOn(write: Dot): boolean;
 }
 
 export interface Verdict {
@@ -204,13 +208,23 @@ export class Judgement {
 
   /** Whether this is the last expiry of a place, and something is left there that it must end. */
   #mustExpire(causes: readonly Dots[]): boolean {
+    // "counted after a deleted duplicate"
+    if (!this.#cell.isExpiry || this.#evidence.key.hasNewLife) return false;
     // "fragment of a repair": a twin's node may have written to the key before a repair removed the twin.
     const removedAt = ({ actor, from, to }: Dots): number =>
       this.#cell.changes.find((one) => one.actor === actor && !one.isLive && one.dot > to)?.dot ?? from;
-    // "created anew": it must not end what the remover has written since.
+    // "created anew", "counted before and after": it must not end what the remover has written since.
     const isNewer = ({ actor, dot }: Dot): boolean => causes.some((one) => one.actor === actor && removedAt(one) < dot);
-    // "fragment"
-    return this.#cell.isExpiry && this.#evidence.key.at(this.#cell.place)?.every(isNewer) !== true;
+    const { place } = this.#cell;
+    const content = this.#evidence.key.at(place);
+    if (content !== undefined && (content.length === 0 || content.some(isNewer))) return false;
+    // "counted after failing back": what the remover has written at another node may have begun a new life too.
+    if (this.#evidence.overwrites.some((one) => !one.execution.mayHaveWrittenWithin(place) && one.hasMovedOn()))
+      return false;
+    // "counted after a late duplicate"; otherwise "fragment".
+    return !causes.some(
+      (one) => removedAt(one) > one.to && this.#evidence.hasMovedOn({ actor: one.actor, dot: removedAt(one) }),
+    );
   }
 
   /** "renewed after failing back": the overwrite may expire, while somebody keeps the key alive at another node. */

@@ -51,8 +51,8 @@ export class SessionOrder {
   #doubtDot: number | undefined;
   /** Whether a record of overwrites shows the present doubt. */
   #isDoubtRecorded = false;
-  /** The last write of this turn, or 0. */
   #lastWrite = 0;
+  #writesInTurn = 0;
   #dotBeforeWrite = 0;
   #lastHadId = false;
   #overwrites: StoredOverwrite[] = [];
@@ -92,9 +92,15 @@ export class SessionOrder {
     this.#nextWrite = 0;
   }
 
+  /** Call it when a write was skipped as a duplicate. It cannot have begun a new life of a key. */
+  noteSkipped(): void {
+    if (this.#writesInTurn > 0) this.#writesInTurn--;
+  }
+
   /** Call it before each write. @param done the last write that is known to be executed */
   noteWrite(write: number, done: number, once: Once): void {
     this.#lastWrite = write;
+    this.#writesInTurn++;
     if (!this.#hasMoved) return;
     // The former node may have the writes that this one skips, and those that the client sends again.
     if (write > done + 1 || once !== undefined) this.beginDoubt();
@@ -169,10 +175,12 @@ export class SessionOrder {
   /** Call it before each change of the session's record. Returns the trail for it. */
   prepareSave(done: number): Uint8Array | undefined {
     this.endSpan(done);
+    // The record of a new session is saved before its first write, which may yet be skipped.
+    const unfinished = this.#lastWrite > done ? Math.min(1, this.#writesInTurn) : 0;
     // Even an increment may begin a new life of a key that the client has deleted (expiry/kept-expiries.ts).
-    if (this.isInDoubt && !this.#isDoubtRecorded && this.#lastWrite !== 0 && this.#overwrites.length === 0)
+    if (this.isInDoubt && !this.#isDoubtRecorded && this.#writesInTurn > unfinished && this.#overwrites.length === 0)
       this.#overwrites.push(this.#order.overwriteOf(this.#lastWrite, false, [], this.#dot));
-    this.#lastWrite = 0;
+    this.#writesInTurn = unfinished;
     this.#recordOverwrites();
     if (this.#doubtDot !== undefined && this.#doubtDot <= this.#order.stableDot())
       this.#doubtDot = this.#unreceived = undefined;
