@@ -116,6 +116,11 @@ export class Client {
     writes.finishTurn();
   }
 
+  writeOtherKey(): void {
+    this.send({ type: 'map', key: 'other', options: {} }, operationOf(Op.map.increment, ['n', 1]), undefined, 0, false);
+    this.#answered++;
+  }
+
   receiveAnswers(): void {
     this.#answered += this.unanswered.splice(0).length;
   }
@@ -177,6 +182,7 @@ class Cluster {
     const step = stepOf(text);
     if (step.kind === 'wait') this.lab.run(MS_OF.seconds + 6000, 3000);
     else if (step.kind === 'meeting') this.#meet(this.#nodes.get(step.a)!, this.#nodes.get(step.b)!, step.isMutual);
+    else if (step.kind === 'other key') this.#client(step.client).writeOtherKey();
     else if (step.kind === 'close') this.#client(step.client).close();
     else if (step.kind === 'failover') this.#client(step.client).connect(this.#nodes.get(step.to)!);
     else this.#write(step, attempt);

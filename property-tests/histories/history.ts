@@ -64,7 +64,7 @@ export class History {
     } else if (step.kind === 'meeting') {
       const both = [...this.#known.get(step.a)!, ...this.#known.get(step.b)!];
       for (const node of step.isMutual ? [step.a, step.b] : [step.a]) this.#known.set(node, new Set(both));
-    } else {
+    } else if (step.kind !== 'other key') {
       const client = this.#clientNamed(step.client);
       const next = step.kind === 'write' ? step.resentTo : step.kind === 'failover' ? step.to : undefined;
       this.isPossible &&= client.node !== undefined && next !== client.node;

@@ -86,8 +86,8 @@ class Model {
   // The rule `is whole`.
 
   /**
-   * The evidence of a deletion is its tombstones. A repair that removes a `set` leaves none, because an update beside it may
-   * belong to a new life of the key, as in the story "created anew, and updated".
+   * The evidence of a deletion is its tombstones. A repair that removes a `set` leaves none, because the node of an update
+   * cannot tell whether that belongs to the `set`, or to a new life of the key as in the story "created anew, and updated".
    */
   get #mustBeWhole(): boolean {
     const { type, dropsTombstones } = this.#history.setting;
@@ -156,13 +156,18 @@ class Model {
     );
   }
 
-  /** Whether an increment follows a deletion, and has found no expiry and nothing that stays. It then creates the key too. */
+  /** Whether a write follows a deletion, and has found no expiry and nothing that stays. It may have begun a new life. */
   #findsOnlyDeleted({ found, past, write }: Effect): boolean {
     const deletions = this.#effects.filter((one) => one.write.verb === 'deletes');
     const isDeleted = (one: Execution): boolean =>
       !['sets', 'increments'].includes(one.write.verb) || deletions.some((deletion) => deletion.past.has(one));
     const followsDeletion = deletions.some((one) => past.has(one));
-    return write.verb === 'increments' && found.ttl === 'never' && followsDeletion && [...past].every(isDeleted);
+    return (
+      ['increments', 'updates'].includes(write.verb) &&
+      found.ttl === 'never' &&
+      followsDeletion &&
+      [...past].every(isDeleted)
+    );
   }
 
   /** Whether its client has deleted the key before, and its node had no execution of that deletion. */
@@ -191,7 +196,10 @@ class Model {
         (other) => other.write.verb === 'deletes' && this.#precedes(one, other) && !this.#precedes(other, one),
       );
     const isBefore = (other: Effect, one: Effect): boolean =>
-      one.past.has(other) || (other.write.client === one.write.client && other.attempt < one.attempt && isEnded(other));
+      one.past.has(other) ||
+      (other.write.client === one.write.client &&
+        other.attempt < one.attempt &&
+        (one.write.verb === 'sets' || isEnded(other)));
     return this.#effects.some(
       (one) => isCreation(one) && !isDeleted(one) && timed.every((other) => isBefore(other, one)),
     );

@@ -8,6 +8,7 @@
  *     …, resent to eu           the answer is lost, and the SDK fails over and sends the write again
  *     …, unanswered             the answer is lost too, and the write is resent together with the next one
  *   ann fails over to eu
+ *   ann writes another key
  *   ann closes
  *   us meets eu                 the two synchronise, and are separated again
  *   us hears eu                 behind slow links: the writes of `eu` arrive, but not those in the other direction
@@ -34,6 +35,7 @@ export interface Write {
 export type Step =
   | Write
   | { readonly kind: 'failover'; readonly client: string; readonly to: string }
+  | { readonly kind: 'other key'; readonly client: string }
   | { readonly kind: 'close'; readonly client: string }
   | { readonly kind: 'meeting'; readonly a: string; readonly b: string; readonly isMutual: boolean }
   | { readonly kind: 'wait' };
@@ -63,6 +65,7 @@ export function stepOf(text: string): Step {
 function parse(text: string): Step {
   const [first = '', second, ...rest] = text.split(' ');
   if (text === 'seconds pass') return { kind: 'wait' };
+  if (second === 'writes') return { kind: 'other key', client: first };
   if (second === 'closes') return { kind: 'close', client: first };
   if (second === 'fails') return { kind: 'failover', client: first, to: rest.at(-1)! };
   if (second === 'meets' || second === 'hears')

@@ -206,9 +206,27 @@ const STORIES: readonly (readonly [string, Setting, string, string])[] = [
     '1 answered, never',
   ],
   [
-    'updated counters',
+    'fragment beside another key',
     DOCUMENT,
-    'ann increments. us meets eu. ann deletes. bob updates to answered. bob updates to parked',
+    'ann sets ringing for an hour. ann increments. ann fails over to eu. ann deletes. ann fails over to us. ann writes another key',
+    '1, an hour',
+  ],
+  [
+    'fragment of a twin beside another key',
+    DOCUMENT,
+    'ann sets ringing for an hour with an id. bob sets ringing for an hour with an id. bob increments. ann deletes. ann fails over to eu. ann writes another key',
+    '1, an hour',
+  ],
+  [
+    'fragment after an older deletion',
+    { ...DOCUMENT, nodes: THREE },
+    'ann sets in. ann fails over to eu. ann deletes. us meets eu. ann fails over to us. ann sets ringing for an hour. ann increments. ann fails over to eu. ann deletes',
+    '1, an hour',
+  ],
+  [
+    'expired while a repair waits',
+    { ...DOCUMENT, nodes: THREE },
+    'ann sets in for an hour. ann deletes. ann sets held. ann fails over to eu. ann sets ringing for seconds. us meets eu. seconds pass',
     'nothing',
   ],
   [

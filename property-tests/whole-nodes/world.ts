@@ -114,7 +114,7 @@ export class World implements Environment {
   /** With `hasOneSeed`: the seeds of each node, and the nodes whose folders name the members. */
   readonly #invitations = new Map<string, string[]>();
   readonly #joined = new Set<string>();
-  /** The node that has stopped after all others, until it is ready again. It may have writes that they lack. */
+  /** The node that has stopped after all others, until a node is ready again. It may have writes that they lack. */
   #lastToStop: string | undefined;
   #lastNode = 0;
 
@@ -239,8 +239,8 @@ export class World implements Environment {
         () => (process.isReady = true),
         () => this.loop.pass(500),
       );
-    if (this.#lastToStop === process.name) this.#lastToStop = undefined;
-    if (this.#lastToStop !== undefined) this.incidents.note('early start', [process.name], 0);
+    if ((this.#lastToStop ?? process.name) !== process.name) this.incidents.note('early start', [process.name], 0);
+    this.#lastToStop = undefined;
     if (this.plan.hasDisks && !node.parts.replicator.membership.members.isEmpty) this.#joined.add(process.name);
   }
 

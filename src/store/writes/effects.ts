@@ -140,5 +140,6 @@ export interface IdHooks {
   };
   /** @param place a key, and then perhaps a field or member */
   hasStaleVersionsAt(place: readonly string[]): boolean;
+  hasStaleExpiry(key: string): boolean;
   noteRemoval(kind: 'take' | 'conversion', key: string, field?: string): void;
 }

@@ -60,8 +60,6 @@ export class KeptExpiries {
    * time, they have the writes that had arrived before.
    */
   readonly #stripped = new Map<string, VersionVector | undefined>();
-  /** Those of them whose hidden time may be that of a stale version. They wait for its repair. */
-  readonly #postponed = new Map<string, VersionVector>();
   /** By expiry cell, oldest first: the dot with which this node has given a key its first time, while a member may lack that. */
   readonly #newlyTimed = new Map<number, number>();
   /** By member: up to which dot it had this node's writes before it made any write that has yet to arrive. */
@@ -110,8 +108,7 @@ export class KeptExpiries {
   run(now: number): void {
     const { ids, replica } = this.#access;
     const isSweep =
-      now >= this.#nextSweepAt &&
-      replica.expiryIndex.kept.size + this.#restored.size + this.#newlyTimed.size + this.#postponed.size > 0;
+      now >= this.#nextSweepAt && replica.expiryIndex.kept.size + this.#restored.size + this.#newlyTimed.size > 0;
     if ((!isSweep && this.#stripped.size === 0) || !mayWriteInBackground(replica, this.#access, 'joined')) return;
     let test: HasMovedOn | undefined;
     const hasMovedOn: HasMovedOn = (write) => (test ??= ids?.order.testOfMovedClients())?.(write) === true;
@@ -121,7 +118,6 @@ export class KeptExpiries {
       const isSettled = this.#testOfSettled();
       const sizeBefore = this.#restored.size;
       this.#forgetSettledTimes();
-      for (const [key, arrived] of takeSome(this.#postponed)) this.#giveBack(key, arrived, hasMovedOn);
       for (const [key, deletion] of takeSome(this.#restored)) this.#review(key, deletion, isSettled, hasMovedOn);
       hasBacklog = this.#sweep(isSettled) || sizeBefore - this.#restored.size > KEYS_PER_STEP / 2;
       this.#nextSweepAt = hasBacklog ? now : now + SWEEP_MS;
@@ -172,9 +168,8 @@ export class KeptExpiries {
       const given = givenTime(slots, cells.head(cell));
       // The other creation may have come after this time. A later write of this node may have gone to the new key.
       const isAhead = given !== undefined && given > this.#access.replica.expiryIndex.clock.now();
-      if (!isAhead) return;
-      if (this.#access.ids?.hasStaleVersionsAt([key]) === true) this.#postponed.set(key, arrived);
-      else if (this.#hasOwnWrite(key, arrived)) this.#write(cell, expireAt, given);
+      if (isAhead && this.#hasOwnWrite(key, arrived) && this.#access.ids?.hasStaleExpiry(key) !== true)
+        this.#write(cell, expireAt, given);
     }
   }
 

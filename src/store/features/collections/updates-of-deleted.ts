@@ -9,8 +9,8 @@
  *
  *   - The mark of a deletion has arrived (deletion-mark.ts).
  *   - The document has lost fields.
- *   - Nothing is left of the oldest value that the updates have found, or they have found none. Otherwise they may belong to
- *     a `set` which the deletion had not seen, and that document survives whole.
+ *   - Nothing is left of the oldest write that the updates have found. Otherwise they belong to a `set` which the deletion
+ *     had not seen, and that document survives whole.
  *   - Nothing is left by a writer whose values the updates may have overwritten. That could be a second such `set`.
  *
  * The removal leaves a mark too, because other nodes may have updated the fragment meanwhile.
@@ -35,8 +35,6 @@ import { hasNewDeletionMark, markDeletion, needsDeletionMark } from '../../write
 const MAX_DOCUMENTS = 65_536;
 /** Beyond this many updates of one document, those that have been overwritten are forgotten. */
 const MIN_RANGES_TO_PRUNE = 64;
-/** An update of a larger document must not take the time of a pass over it. At worst, a fragment then stays. */
-const MAX_SEARCHED_FIELDS = 32;
 const DOCUMENTS_PER_STEP = 500;
 const SWEEP_MS = 200;
 
@@ -61,10 +59,6 @@ export class UpdatesOfDeleted implements MergeObserver {
   readonly #updates = new Map<number, Range[]>();
   /** The updated documents into which frames have been merged since the last step, as they were before. */
   readonly #merged = new Map<number, Before>();
-  /** The documents in which the updates have found no values but their own, as in one that increments have created. */
-  readonly #valueless = new Set<number>();
-  /** Whether that holds for the document of the running update. */
-  #isValueless = false;
   #hasOthers = false;
   #nextSweepAt = Number.NEGATIVE_INFINITY;
 
@@ -79,8 +73,6 @@ export class UpdatesOfDeleted implements MergeObserver {
   prepare(cell: number): void {
     if (this.#updates.has(cell)) this.#access.replica.resolveTree(cell);
     if (this.#merged.has(cell)) this.#decide(cell);
-    this.#isValueless =
-      this.#hasOthers && (this.#valueless.has(cell) || !this.#updates.has(cell)) && this.#lacksValues(cell);
   }
 
   /** Call it after an update. @param from this node's dot before it */
@@ -92,7 +84,6 @@ export class UpdatesOfDeleted implements MergeObserver {
     this.#updates.delete(cell);
     this.#updates.set(cell, ranges);
     ranges.push([from, to]);
-    this.#valueless[this.#isValueless ? 'add' : 'delete'](cell);
     replica.merger.observer = this;
     // Another write will get these dots.
     guard.onRollback(() => ranges.pop());
@@ -120,7 +111,6 @@ export class UpdatesOfDeleted implements MergeObserver {
   #forget(cell: number): void {
     this.#merged.delete(cell);
     this.#updates.delete(cell);
-    this.#valueless.delete(cell);
     if (this.#updates.size === 0) this.#access.replica.merger.observer = undefined;
   }
 
@@ -144,7 +134,7 @@ export class UpdatesOfDeleted implements MergeObserver {
     if (before?.arrived === undefined || !replica.cells.hasFlag(cell, LIVE)) return;
     const { arrived } = before;
     const now = this.#baseOf(cell);
-    if (now.fields >= before.fields || (now.oldest <= before.oldest && !this.#valueless.has(cell))) return;
+    if (now.fields >= before.fields || now.oldest <= before.oldest) return;
     const key = replica.cells.name(cell);
     const live = versionsAt(replica, [key], /* isDeep */ true).flatMap((place) =>
       place.changes.filter(({ isLive }) => isLive && !place.isExpiry).map((version) => ({ place, version })),
@@ -177,12 +167,6 @@ export class UpdatesOfDeleted implements MergeObserver {
     const dots: number[] = [];
     this.#forEachValue(cell, ({ actor, dot }) => actor === self && dots.push(dot));
     return ranges.filter(([from, to]) => dots.some((dot) => from < dot && dot <= to));
-  }
-
-  #lacksValues(cell: number): boolean {
-    const { cells, containers, rows } = this.#access.replica;
-    if (!cells.hasFlag(cell, LIVE) || rows.isFolded(cell) || containers.size(cell) > MAX_SEARCHED_FIELDS) return false;
-    return this.#baseOf(cell).oldest === Number.POSITIVE_INFINITY;
   }
 
   #baseOf(cell: number): Base {

@@ -26,8 +26,8 @@ export interface Overwrite {
   readonly write: number;
   /** Whether the SDK has sent it to another node before. */
   readonly isRepetition: boolean;
-  /** Whether its client has since written at another node, which may have lacked it. */
-  hasMovedOn(): boolean;
+  /** Whether its client may have made the change later, at another node. */
+  mayPrecede(change: Dot): boolean;
 }
 
 /** The executions of a write with an id. A single one is the duplicate of an execution whose receipt is gone. */
@@ -47,8 +47,8 @@ export interface Evidence {
   /** Milliseconds since 1970. */
   readonly now: number;
   twinsOf(execution: Execution): Twins | undefined;
-  /** Like `Overwrite.hasMovedOn`, for any overwrite or removal. */
-  hasMovedOn(write: Dot): boolean;
+  /** Like `Overwrite.mayPrecede`, for any overwrite or removal. */
+  mayPrecede(write: Dot, change: Dot): boolean;
 }
 
 export interface Verdict {
@@ -208,23 +208,29 @@ export class Judgement {
 
   /** Whether this is the last expiry of a place, and something is left there that it must end. */
   #mustExpire(causes: readonly Dots[]): boolean {
+    const { changes, isExpiry, place } = this.#cell;
+    const { key, overwrites } = this.#evidence;
     // "counted after a deleted duplicate"
-    if (!this.#cell.isExpiry || this.#evidence.key.hasNewLife) return false;
+    if (!isExpiry || (place.length === 1 && key.hasNewLife)) return false;
     // "fragment of a repair": a twin's node may have written to the key before a repair removed the twin.
-    const removedAt = ({ actor, from, to }: Dots): number =>
-      this.#cell.changes.find((one) => one.actor === actor && !one.isLive && one.dot > to)?.dot ?? from;
-    // "created anew", "counted before and after": it must not end what the remover has written since.
-    const isNewer = ({ actor, dot }: Dot): boolean => causes.some((one) => one.actor === actor && removedAt(one) < dot);
-    const { place } = this.#cell;
-    const content = this.#evidence.key.at(place);
-    if (content !== undefined && (content.length === 0 || content.some(isNewer))) return false;
-    // "counted after failing back": what the remover has written at another node may have begun a new life too.
-    if (this.#evidence.overwrites.some((one) => !one.execution.mayHaveWrittenWithin(place) && one.hasMovedOn()))
-      return false;
-    // "counted after a late duplicate"; otherwise "fragment".
-    return !causes.some(
-      (one) => removedAt(one) > one.to && this.#evidence.hasMovedOn({ actor: one.actor, dot: removedAt(one) }),
+    const removalOf = ({ actor, to }: Dots): Dot | undefined =>
+      changes.find((one) => one.actor === actor && !one.isLive && one.dot > to);
+    const deletions = overwrites.filter(
+      (one) =>
+        !one.execution.mayHaveWrittenWithin(place) &&
+        causes.some((cause) => cause === one.execution || isEarlier(lastOf(cause), one)),
     );
+    // It must not end what the remover has written since.
+    const mayBeNewer = (change: Dot): boolean =>
+      // "created anew", "counted before and after"
+      causes.some((one) => one.actor === change.actor && (removalOf(one)?.dot ?? one.from) < change.dot) ||
+      // "counted after failing back"
+      deletions.some((one) => one.mayPrecede(change)) ||
+      // "counted after a late duplicate"
+      causes.flatMap((one) => removalOf(one) ?? []).some((removal) => this.#evidence.mayPrecede(removal, change));
+    const content = key.at(place);
+    // "fragment"
+    return content === undefined || (content.length > 0 && !content.some(mayBeNewer));
   }
 
   /** "renewed after failing back": the overwrite may expire, while somebody keeps the key alive at another node. */

@@ -49,8 +49,8 @@ export class SessionOrder {
   #nextFrom = 0;
   /** The session is in doubt until this dot is stable. It is infinite until the record of the session is saved. */
   #doubtDot: number | undefined;
-  /** Whether a record of overwrites shows the present doubt. */
-  #isDoubtRecorded = false;
+  /** The dot at which the present doubt has begun, until a record of overwrites shows it. */
+  #arrival: number | undefined;
   #lastWrite = 0;
   #writesInTurn = 0;
   #dotBeforeWrite = 0;
@@ -110,7 +110,7 @@ export class SessionOrder {
   /** Call it when another process may have executed writes of the session that this one lacks. */
   beginDoubt(): void {
     if (this.#order.hasOtherNodes) this.#doubtDot = Number.POSITIVE_INFINITY;
-    this.#isDoubtRecorded = false;
+    if (this.isInDoubt) this.#arrival ??= this.#dot;
     this.#recorded.clear();
   }
 
@@ -166,7 +166,6 @@ export class SessionOrder {
   #recordOverwrites(): void {
     if (this.#overwrites.length === 0) return;
     const dot = this.#dot;
-    this.#isDoubtRecorded = true;
     this.#order.recordOverwrites(this.#session, this.#overwrites);
     if (this.#nextFrom === dot) this.#nextFrom = this.#dot;
     [this.#overwrites, this.#places] = [[], 0];
@@ -178,12 +177,14 @@ export class SessionOrder {
     // The record of a new session is saved before its first write, which may yet be skipped.
     const unfinished = this.#lastWrite > done ? Math.min(1, this.#writesInTurn) : 0;
     // Even an increment may begin a new life of a key that the client has deleted (expiry/kept-expiries.ts).
-    if (this.isInDoubt && !this.#isDoubtRecorded && this.#writesInTurn > unfinished && this.#overwrites.length === 0)
-      this.#overwrites.push(this.#order.overwriteOf(this.#lastWrite, false, [], this.#dot));
+    if (this.#arrival !== undefined && this.#writesInTurn > unfinished) {
+      this.#overwrites.push(this.#order.overwriteOf(this.#lastWrite, false, [], this.#arrival));
+      this.#arrival = undefined;
+    }
     this.#writesInTurn = unfinished;
     this.#recordOverwrites();
     if (this.#doubtDot !== undefined && this.#doubtDot <= this.#order.stableDot())
-      this.#doubtDot = this.#unreceived = undefined;
+      this.#doubtDot = this.#arrival = this.#unreceived = undefined;
     return this.#trail.bytes;
   }
 
