@@ -92,11 +92,11 @@ class Model {
   get #mustBeWhole(): boolean {
     const { type, dropsTombstones } = this.#history.setting;
     const isTwin = (one: Effect): boolean => this.#effects.some((other) => other !== one && other.name === one.name);
-    const isUpdatedBeforeRepair = (set: Effect): boolean =>
-      this.#effects.some(({ write, past }) => write.verb === 'updates' && past.has(set)) &&
+    const isRepairedBesideUpdate = (set: Effect): boolean =>
+      this.#effects.some(({ write }) => write.verb === 'updates') &&
       this.#effects.some((one) => one.write.verb === 'deletes' && this.#precedes(set, one) && !one.past.has(set));
     const mayLeaveFields = (one: Effect): boolean =>
-      one.write.verb === 'increments' || (one.write.verb === 'sets' && (isTwin(one) || isUpdatedBeforeRepair(one)));
+      one.write.verb === 'increments' || (one.write.verb === 'sets' && (isTwin(one) || isRepairedBesideUpdate(one)));
     return (
       ['row', 'document'].includes(type) && !dropsTombstones && !this.#effects.some(mayLeaveFields) && this.#isClear
     );
@@ -199,7 +199,7 @@ class Model {
       one.past.has(other) ||
       (other.write.client === one.write.client &&
         other.attempt < one.attempt &&
-        (one.write.verb === 'sets' || isEnded(other)));
+        (one.write.verb === 'sets' ? !this.#precedes(one, other) : isEnded(other)));
     return this.#effects.some(
       (one) => isCreation(one) && !isDeleted(one) && timed.every((other) => isBefore(other, one)),
     );
