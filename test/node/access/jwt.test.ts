@@ -270,7 +270,8 @@ describe('renewal', () => {
     let made = 0;
     const db = await aClient(node, async () => {
       if (made++ > 0 && fault === 'throws') throw new Error('logged out');
-      return issuer.sign(made > 1 ? { aud: 'other' } : {}, 3);
+      // Only the third failure is reported, when 1/27 of the time is left. The expiry must not overtake it.
+      return issuer.sign(made > 1 ? { aud: 'other' } : {}, fault === 'throws' ? 27 : 3);
     });
     const error = await new Promise((resolve) => db.on('error', resolve));
     expect(error).toMatchObject({ code: 'NOT_AUTHENTICATED', message: expect.stringMatching(/logged out|claim aud/) });
