@@ -8,7 +8,7 @@
  * It removes them on four pieces of evidence, and in doubt leaves them:
  *
  *   - The mark of a deletion has arrived (deletion-mark.ts).
- *   - The document has lost fields.
+ *   - The document has lost fields. If only the updates are left, it may have lost them to an earlier mark.
  *   - Nothing is left of the oldest write that the updates have found. Otherwise they belong to a `set` which the deletion
  *     had not seen, and that document survives whole.
  *   - Nothing is left by a writer whose values the updates may have overwritten. That could be a second such `set`.
@@ -59,6 +59,8 @@ export class UpdatesOfDeleted implements MergeObserver {
   readonly #updates = new Map<number, Range[]>();
   /** The updated documents into which frames have been merged since the last step, as they were before. */
   readonly #merged = new Map<number, Before>();
+  /** The updated documents that have lost fields to a mark. Another node's update can hide that nothing else is left. */
+  readonly #shrunk = new Set<number>();
   #hasOthers = false;
   #nextSweepAt = Number.NEGATIVE_INFINITY;
 
@@ -110,6 +112,7 @@ export class UpdatesOfDeleted implements MergeObserver {
 
   #forget(cell: number): void {
     this.#merged.delete(cell);
+    this.#shrunk.delete(cell);
     this.#updates.delete(cell);
     if (this.#updates.size === 0) this.#access.replica.merger.observer = undefined;
   }
@@ -131,10 +134,14 @@ export class UpdatesOfDeleted implements MergeObserver {
     const { replica } = access;
     const before = this.#merged.get(cell);
     this.#merged.delete(cell);
+    // Updates that have overwritten all values are no fragment. They stand for a `set` that a deletion may not have seen.
+    if (before?.oldest === Number.POSITIVE_INFINITY) return this.#forget(cell);
     if (before?.arrived === undefined || !replica.cells.hasFlag(cell, LIVE)) return;
     const { arrived } = before;
     const now = this.#baseOf(cell);
-    if (now.fields >= before.fields || now.oldest <= before.oldest) return;
+    if (now.fields < before.fields) this.#shrunk.add(cell);
+    const hasLostFields = now.oldest === Number.POSITIVE_INFINITY ? this.#shrunk.has(cell) : now.fields < before.fields;
+    if (!hasLostFields || now.oldest <= before.oldest) return;
     const key = replica.cells.name(cell);
     const live = versionsAt(replica, [key], /* isDeep */ true).flatMap((place) =>
       place.changes.filter(({ isLive }) => isLive && !place.isExpiry).map((version) => ({ place, version })),
@@ -154,6 +161,7 @@ export class UpdatesOfDeleted implements MergeObserver {
       // An update may have written the expiry too.
       if (access.typeOf(key) === undefined) keepExpiryOfDeleted(access, key);
     });
+    this.#shrunk.delete(cell);
   }
 
   #isUpdate(cell: number, { actor, dot }: Dot): boolean {

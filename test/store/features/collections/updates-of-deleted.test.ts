@@ -150,4 +150,32 @@ describe('behind slow links', () => {
     meet();
     expect(us.get('c')).toBeUndefined();
   });
+
+  it('and those of two nodes that have found different sets', () => {
+    const { us, eu, ap, send, meet, pause } = regions();
+    us.set('c', CALL);
+    meet();
+    eu.update('c', { state: 'parked' });
+    pause();
+    us.set('c', { ...CALL, queue: 'support' });
+    send(us, ap);
+    ap.update('c', { state: 'held' });
+    us.delete('c');
+    send(eu, ap);
+    send(us, ap);
+    meet();
+    expect(us.get('c')).toBeUndefined();
+  });
+
+  it('a set that the deletion has not seen survives if updates have overwritten all its fields', () => {
+    const { us, eu, send, meet } = regions();
+    eu.set('c', { state: 'ringing' });
+    eu.update('c', { state: 'up' });
+    us.set('c', CALL);
+    send(us, eu);
+    us.delete('c');
+    send(us, eu);
+    meet();
+    expect(us.get('c')).toEqual({ state: 'up' });
+  });
 });
