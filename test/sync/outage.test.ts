@@ -156,6 +156,33 @@ describe('while a member is away', () => {
     },
   );
 
+  it.each([
+    ['a', 'has restarted'],
+    ['a', 'has stayed up'],
+    ['d', 'has restarted'],
+    ['d', 'has stayed up'],
+  ])('a key that arrives expired waits for it, if its writer returns to %s and %s', (first, fate) => {
+    const { lab, a, b, c } = mesh(3);
+    for (const node of [b, c]) lab.cut(a, node);
+    lab.wait(5000);
+    // It knows only from `a` what the others may have.
+    const d = lab.start('d', { joining: true, ...NOT_BOOTSTRAPPED });
+    lab.link(d, a);
+    serve(lab, d);
+    c.store.map('session').set('user', 'ann', { ttl: 3000 });
+    lab.wait(500);
+    lab.cut(b, c);
+    expect(b.store.expire('session', HOUR)).toBe(true);
+    lab.wait(90_000);
+    const again = fate === 'has restarted' ? restart(lab, c) : c;
+    lab.link(again, first === 'a' ? a : d);
+    if (again !== c) serve(lab, again);
+    lab.wait(20_000);
+    for (const node of [a, again, d]) lab.link(b, node);
+    lab.wait(2000);
+    expect(a.store.map('session').value()).toEqual({ user: 'ann' });
+  });
+
   it('keys are still removed after the node that created them has restarted', () => {
     const { lab, a, b, c } = mesh(3, { maxGhosts: 0 });
     lab.kill(c);

@@ -27,6 +27,8 @@ export interface Horizon {
   readonly firstPeriod?: number;
   /** The same as a version vector: of the writes that have arrived here, no absent node has one beyond it. */
   readonly exposed?: VersionVector;
+  /** `firstPeriod` holds only for these writes. Of later ones, a peer may still report that an absent node has them. */
+  readonly reported?: VersionVector;
   /** The cells of keys for which the horizon does not hold, because a postponed frame changes them. */
   readonly renewed?: readonly { has(cell: number): boolean }[];
 }

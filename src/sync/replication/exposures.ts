@@ -30,6 +30,8 @@ export interface Exposure {
   vv: VersionVector | undefined;
   /** When contact ended; Infinity while it lasts. */
   lostAt: number;
+  /** When contact last began. */
+  metAt: number;
   /** Since when it counts as down; Infinity if it does not, and -Infinity if `vv` rests only on the reports of peers. */
   downAt: number;
   /** The process that was last linked, or first heard of, and when its link ended. */
@@ -113,6 +115,14 @@ export class Exposures {
       .map((node) => this.#byNode.get(node) as Exposure);
   }
 
+  /** When contact last began with one of the members that only others reach; -Infinity if there is none. */
+  get lastDistantReturn(): number {
+    let time = Number.NEGATIVE_INFINITY;
+    for (const member of this.#membership.members.others())
+      if (!member.down && !isLinked(member)) time = Math.max(time, this.#byNode.get(member.node)?.metAt ?? time);
+    return time;
+  }
+
   isEvicted(node: string): boolean {
     return this.#evicted.includes(node) && this.#membership.members.get(node) === undefined;
   }
@@ -146,6 +156,7 @@ export class Exposures {
     exposure.aliveAt = member.aliveAt;
     this.#observeProcess(member, exposure, now);
     if (isLinked(member) || isIndirectlyConnected(member)) {
+      if (exposure.lostAt !== IN_CONTACT) exposure.metAt = now;
       exposure.lostAt = IN_CONTACT;
       exposure.downAt = Number.POSITIVE_INFINITY;
       exposure.period = undefined;
@@ -158,20 +169,22 @@ export class Exposures {
   #observeProcess(member: Member, exposure: Exposure, now: number): void {
     exposure.incarnation ??= member.incarnation;
     exposure.unlinkedAt = Math.min(exposure.unlinkedAt, now);
-    if (!isLinked(member)) return;
+    const hasLink = isLinked(member);
+    if (!hasLink && this.#membership.size.isLarge) return;
     if (exposure.incarnation !== member.incarnation) {
-      const unreported = this.#unreportedWrites(member);
+      // Without a link, what it brings is known only once all of it has come through others.
+      const unreported = this.#unreportedWrites(member, hasLink ? member.brought : this.#replica.vv);
       for (const [node, { downAt }] of this.#byNode) if (downAt >= exposure.unlinkedAt) this.raise(node, unreported);
     }
-    exposure.incarnation = member.incarnation;
-    exposure.unlinkedAt = IN_CONTACT;
+    if (hasLink || member.relayedThrough !== undefined) exposure.incarnation = member.incarnation;
+    if (hasLink) exposure.unlinkedAt = IN_CONTACT;
   }
 
   /** What a restarted peer brings, except the writes of this node and its other peers, which track their own. */
-  #unreportedWrites(restarted: Member): VersionVector {
+  #unreportedWrites(restarted: Member, brought: VersionVector): VersionVector {
     const { actors, node: ownName } = this.#replica;
     const writes = new VersionVector();
-    restarted.brought.dots.forEach((dot, actor) => {
+    brought.dots.forEach((dot, actor) => {
       const { node } = actors.get(actor);
       const writer = this.#membership.members.get(node);
       const isTracked = node === ownName || (writer !== undefined && writer !== restarted && isLinked(writer));
@@ -191,6 +204,7 @@ export class Exposures {
       exposure = {
         vv: undefined,
         lostAt: now,
+        metAt: Number.NEGATIVE_INFINITY,
         downAt: Number.NEGATIVE_INFINITY,
         incarnation: undefined,
         unlinkedAt: now,

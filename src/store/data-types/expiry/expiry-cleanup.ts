@@ -38,6 +38,7 @@ import { MerganserError } from '../../../base/error.js';
 import { NEVER } from '../../../base/expiry-time.js';
 import { finish, type HasTime, ITEMS_PER_STEP, type Steps } from '../../../base/steps.js';
 import { bounded } from '../../../crdt/bounded/bounded.js';
+import { NO_SLOT } from '../../../crdt/memory/slots.js';
 import { expiry, isPermanent } from '../../../crdt/scalars/expiry.js';
 import { ORPHANED } from '../../../crdt/register/register-expiry.js';
 import * as registers from '../../../crdt/register/register.js';
@@ -279,11 +280,18 @@ export class ExpiryCleanup {
 
   /** Whether the key has expired for the members that are present, and no other member can lose a write with it. */
   #needsNoAbsentMember(expiryCell: number, time: number, horizons: Horizons): boolean {
-    const { cells, keyBirths, slots } = this.#replica;
+    const { cells, expiryIndex, keyBirths, slots } = this.#replica;
     const isCached = this.#replica.type(expiryCell).cache?.isEvictable(slots, cells.head(expiryCell)) === true;
     if (isCached && this.#replica.caches?.hasPrefix(cells.name(expiryCell)) === true)
       return this.#isBehind(horizons('linked'), expiryCell, time);
     const present = horizons('present');
+    const slot = expiryIndex.expirySlotOf(expiryCell);
+    if (
+      slot !== NO_SLOT &&
+      present?.reported !== undefined &&
+      present.reported.get(slots.actor(slot)) < slots.dot(slot)
+    )
+      return false;
     const firstPeriod = present?.firstPeriod ?? Number.POSITIVE_INFINITY;
     // The deletion of a bounded counter would also remove one that an absent member has created under this name.
     const isNew = (cell: number): boolean => keyBirths.periodOf(cell) >= firstPeriod && cells.tag(cell) !== bounded.tag;
