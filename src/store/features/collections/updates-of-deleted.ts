@@ -86,6 +86,8 @@ export class UpdatesOfDeleted implements MergeObserver {
     this.#updates.delete(cell);
     this.#updates.set(cell, ranges);
     ranges.push([from, to]);
+    // This update may have overwritten the rest of a `set` that had survived the mark.
+    this.#shrunk.delete(cell);
     replica.merger.observer = this;
     // Another write will get these dots.
     guard.onRollback(() => ranges.pop());

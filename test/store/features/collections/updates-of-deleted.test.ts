@@ -167,6 +167,25 @@ describe('behind slow links', () => {
     expect(us.get('c')).toBeUndefined();
   });
 
+  it('a set that has survived a deletion also survives the removal of another update', () => {
+    const { us, eu, ap, send, meet, pause } = regions();
+    eu.set('c', { a: 1, b: 1 });
+    eu.update('c', { a: 2 });
+    pause();
+    us.set('c', { a: 0, x: 0 });
+    send(us, ap);
+    ap.update('c', { a: 3 });
+    send(ap, eu);
+    send(us, eu);
+    us.delete('c');
+    send(us, eu);
+    eu.update('c', { b: 2 });
+    send(us, ap);
+    send(ap, eu);
+    meet();
+    expect(us.get('c')).toEqual({ a: 2, b: 2 });
+  });
+
   it('a set that the deletion has not seen survives if updates have overwritten all its fields', () => {
     const { us, eu, send, meet } = regions();
     eu.set('c', { state: 'ringing' });
