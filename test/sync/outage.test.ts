@@ -183,6 +183,39 @@ describe('while a member is away', () => {
     expect(a.store.map('session').value()).toEqual({ user: 'ann' });
   });
 
+  it('so it does at a node that has not linked to that writer again', () => {
+    const { lab, a, b, c, d } = mesh(4);
+    for (const near of [a, d]) for (const far of [b, c]) lab.cut(near, far);
+    lab.wait(5000);
+    c.store.map('session').set('user', 'ann', { ttl: 3000 });
+    lab.wait(500);
+    lab.cut(b, c);
+    expect(b.store.expire('session', HOUR)).toBe(true);
+    lab.wait(90_000);
+    lab.link(c, a);
+    lab.wait(20_000);
+    expect(d.store.replica.cluster.horizon('present')).toBeUndefined();
+    for (const node of [a, c, d]) lab.link(b, node);
+    lab.wait(2000);
+    expect(d.store.map('session').value()).toEqual({ user: 'ann' });
+  });
+
+  it('a node removes its own keys although a full peer refuses them', () => {
+    const { lab, a, b } = mesh(2, { maxGhosts: 0, sliceCells: 20 });
+    const memory = { share: 0.7, isFull: false, hasRoomFor: () => !memory.isFull };
+    const full = lab.start('full', { memory, sliceCells: 20 });
+    for (const node of [a, b]) lab.link(full, node);
+    lab.wait(2000);
+    lab.kill(b);
+    lab.wait(10_000);
+    Object.assign(memory, { share: 1, isFull: true });
+    for (let i = 0; i < 200; i++) a.store.register(`r${i}`).set('x'.repeat(100), { ttl: 2000 });
+    lab.wait(1000);
+    expect(full.store.keys()).toEqual([]);
+    lab.wait(20_000);
+    expect(a.store.replica.expiryIndex.unremoved).toBe(0);
+  });
+
   it('keys are still removed after the node that created them has restarted', () => {
     const { lab, a, b, c } = mesh(3, { maxGhosts: 0 });
     lab.kill(c);

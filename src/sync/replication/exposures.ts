@@ -16,7 +16,8 @@
  * Assumption: a process that reaches a member which already counts as down does not end before another one hears of it.
  * Otherwise an extension can come too late to keep the content of its key. The replicas converge in any case.
  *
- * Cost: a look at each member per step, and at two vectors for each one that is out of contact.
+ * Cost: a look at each member per step, and at two vectors for each one that is out of contact. While one is, also at a
+ * vector for each restarted member whose writes are still on their way.
  */
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Engine } from '../../store/engine.js';
@@ -30,8 +31,8 @@ export interface Exposure {
   vv: VersionVector | undefined;
   /** When contact ended; Infinity while it lasts. */
   lostAt: number;
-  /** When contact last began. */
-  metAt: number;
+  /** When it last counted as down, or was first heard of. */
+  returnedAt: number;
   /** Since when it counts as down; Infinity if it does not, and -Infinity if `vv` rests only on the reports of peers. */
   downAt: number;
   /** The process that was last linked, or first heard of, and when its link ended. */
@@ -69,7 +70,11 @@ export class Exposures {
     const { members, own } = this.#membership;
     this.#findUnmet(now);
     let hasLostContact = false;
-    for (const member of members.others()) if (this.#observe(member, now)) hasLostContact = true;
+    const away = this.#membership.size.isLarge ? [] : this.outOfContact();
+    for (const member of members.others()) {
+      this.#observeProcess(member, away, now);
+      if (this.#observe(member, now)) hasLostContact = true;
+    }
     let isAnyAway = false;
     for (const [node, exposure] of this.#byNode) {
       if (exposure.lostAt === IN_CONTACT) continue;
@@ -81,6 +86,7 @@ export class Exposures {
       if (mayHaveMore || isUnknownToAll) this.raise(node, this.#replica.vv);
       if (isUnknownToAll) exposure.downAt = Number.POSITIVE_INFINITY;
       if (!isUp) exposure.downAt = Math.min(exposure.downAt, now);
+      if (!isUp) exposure.returnedAt = now;
       this.#updatePeriod(exposure);
     }
     if (!isAnyAway) this.#replica.keyBirths.clear();
@@ -115,11 +121,11 @@ export class Exposures {
       .map((node) => this.#byNode.get(node) as Exposure);
   }
 
-  /** When contact last began with one of the members that only others reach; -Infinity if there is none. */
+  /** The latest return of a member that only others reach; -Infinity if there is none. */
   get lastDistantReturn(): number {
     let time = Number.NEGATIVE_INFINITY;
     for (const member of this.#membership.members.others())
-      if (!member.down && !isLinked(member)) time = Math.max(time, this.#byNode.get(member.node)?.metAt ?? time);
+      if (!member.down && !isLinked(member)) time = Math.max(time, this.#byNode.get(member.node)?.returnedAt ?? time);
     return time;
   }
 
@@ -154,9 +160,7 @@ export class Exposures {
     const exposure = this.#findOrCreate(member.node, now);
     const wasInContact = exposure.lostAt === IN_CONTACT || (exposure.aliveAt ?? member.aliveAt) !== member.aliveAt;
     exposure.aliveAt = member.aliveAt;
-    this.#observeProcess(member, exposure, now);
     if (isLinked(member) || isIndirectlyConnected(member)) {
-      if (exposure.lostAt !== IN_CONTACT) exposure.metAt = now;
       exposure.lostAt = IN_CONTACT;
       exposure.downAt = Number.POSITIVE_INFINITY;
       exposure.period = undefined;
@@ -166,15 +170,16 @@ export class Exposures {
     return wasInContact;
   }
 
-  #observeProcess(member: Member, exposure: Exposure, now: number): void {
+  #observeProcess(member: Member, away: readonly string[], now: number): void {
+    const exposure = this.#findOrCreate(member.node, now);
     exposure.incarnation ??= member.incarnation;
     exposure.unlinkedAt = Math.min(exposure.unlinkedAt, now);
     const hasLink = isLinked(member);
-    if (!hasLink && this.#membership.size.isLarge) return;
-    if (exposure.incarnation !== member.incarnation) {
+    if (exposure.incarnation !== member.incarnation && (hasLink || away.length > 0)) {
       // Without a link, what it brings is known only once all of it has come through others.
       const unreported = this.#unreportedWrites(member, hasLink ? member.brought : this.#replica.vv);
-      for (const [node, { downAt }] of this.#byNode) if (downAt >= exposure.unlinkedAt) this.raise(node, unreported);
+      for (const node of hasLink ? this.#byNode.keys() : away)
+        if (this.#findOrCreate(node, now).downAt >= exposure.unlinkedAt) this.raise(node, unreported);
     }
     if (hasLink || member.relayedThrough !== undefined) exposure.incarnation = member.incarnation;
     if (hasLink) exposure.unlinkedAt = IN_CONTACT;
@@ -204,7 +209,7 @@ export class Exposures {
       exposure = {
         vv: undefined,
         lostAt: now,
-        metAt: Number.NEGATIVE_INFINITY,
+        returnedAt: now,
         downAt: Number.NEGATIVE_INFINITY,
         incarnation: undefined,
         unlinkedAt: now,
