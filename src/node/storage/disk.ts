@@ -228,10 +228,12 @@ export class Folder implements Disk {
   }
 
   async rename(from: string, to: string): Promise<void> {
-    const target = join(this.path, to);
-    if (numberOf(basename(to)) !== undefined)
-      assert((await idOf(target)) === undefined, `no file is renamed over the journal ${to}`);
-    await rename(join(this.path, from), target);
+    const [source, target] = [join(this.path, from), join(this.path, to)];
+    const present = numberOf(basename(to)) === undefined ? undefined : await idOf(target);
+    if (present === undefined) return rename(source, target);
+    // A loss of power can leave a file that was moved to another folder with both its names.
+    assert(from !== to && present === (await idOf(source)), `no file is renamed over the journal ${to}`);
+    await this.remove(from);
   }
 
   remove(name: string): Promise<void> {
