@@ -158,7 +158,7 @@ describe('a client with many requests in one message', () => {
       batch.define(0, 'set', 'members', {});
       batch.subscribe(1, operation(Op.set.values, 0));
     });
-    await client.hears('subscriptionValue');
+    await client.hears('subscriptionList');
     client.send(1, (batch) => {
       batch.define(1, 'counter', 'c', {});
       batch.read(2, operation(Op.counter.value, 1));
