@@ -176,7 +176,7 @@ export const NODE_BREAKS: Readonly<Record<string, NodeBreak>> = {
         const cancel = realTimers.after(options.graceMs, async () => (await Journal.open(empty, options)).step());
         $& cancel();`,
       ],
-      ['node/storage/disk.ts', '(await idOf(target)) === undefined', 'true'],
+      ['node/storage/disk.ts', 'if (present === undefined) return rename', 'return rename'],
     ],
   },
   'refusal-in-a-cut': {
