@@ -80,6 +80,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
           world.say(`EVICT ${node}`);
           world.hasLostRegion = true;
           world.evicted.add(node);
+          world.hasEvictedHalf ||= world.plan.regions.filter((one) => world.namesIn(one).length > 0).length < 3;
           world.incidents.note('handover', [node], 3_000 + ms);
           at.node!.evict(node, { force: true });
           if (world.processes.get(node)?.isAlive === true) world.noteTrial('living node evicted');

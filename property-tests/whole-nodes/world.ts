@@ -97,6 +97,8 @@ export class World implements Environment {
   readonly emptiedPartitions = new Set<number>();
   /** The nodes that an operator has evicted although they return. */
   readonly evicted = new Set<string>();
+  /** Whether a region was evicted while at most two had nodes. */
+  hasEvictedHalf = false;
   /** The nodes whose leave the others may have missed, because they crashed during it. */
   readonly unheardLeaves = new Set<string>();
   /** Whether a region may have been without members. */

@@ -72,12 +72,11 @@ class Contest {
     const world = this.#world;
     const { hasDisks, severity, nodes, partitions, regions } = world.plan;
     const hasMajority = severity === 'crashes' && (partitions === 1 ? nodes : regions.length) >= 3;
-    const remaining = regions.filter((region) => world.namesIn(region).length > 0);
     return (
       excuse(world, 'lost machine', !hasDisks && !hasMajority && world.incidents.hasCrashSince(0)) ||
       excuse(world, 'lost machine', world.emptiedPartitions.size > 0) ||
       excuse(world, 'unsaved write', world.incidents.hasCrashSince(0) && this.#mayBeAlone) ||
-      excuse(world, 'evicted voters', world.evicted.size > 0 && remaining.length < 3)
+      excuse(world, 'evicted voters', world.hasEvictedHalf)
     );
   }
 
