@@ -15,7 +15,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve, sep } from 'node:path';
 import { defineConfig, type Plugin, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { SOAK } from './property-tests/runs.js';
+import { extent, SOAK } from './property-tests/runs.js';
 import { SlowestFiles } from './scripts/slowest-files.js';
 import { CORE, suiteOf, SUITES } from './test/suites.js';
 
@@ -102,7 +102,8 @@ function projectsFor(mode: string): TestProjectInlineConfiguration[] {
   const isSuite = mode === 'regular' || mode in SELECTIONS || mode in SUITES;
   const isBuilt = isSuite || mode === 'built';
   // The limit only ends a hang: a test can get a sixth of a core, and simulations run at a low priority.
-  const timeoutMs = mode === 'sim' ? 3_600_000 : 300_000;
+  // At their full extent, some enumerations take five minutes on a busy machine.
+  const timeoutMs = mode === 'sim' ? 3_600_000 : extent(300_000, 900_000);
   const files = FILES.filter(
     (file) => SELECTIONS[mode]?.some((start) => file.startsWith(start)) ?? (!isSuite || suiteOf(file) === mode),
   ).map((file) => ({
