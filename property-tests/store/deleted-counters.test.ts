@@ -23,6 +23,12 @@ function backUp({ store }: LabNode): Uint8Array[] {
   return messages.filter(({ length }) => length > 0);
 }
 
+function purge({ store }: LabNode): void {
+  // The search waits for a large frame that is partly merged.
+  store.replica.finishMerging();
+  finish(new Traces(accessOf(store), store.ids).find(false));
+}
+
 /** Returns how often a node was seen without any cell of a deleted counter. */
 function play(seed: number): number {
   const [random, lab] = [Random.seeded(seed), new Lab()];
@@ -59,7 +65,6 @@ function play(seed: number): number {
     const note = (amount: number, next = generation) =>
       writes.push({ actor: `${store.replica.node}@1`, dot: store.dot, generation: next, amount });
     const n = random.between(1, 9);
-    const purge = (one: LabNode) => finish(new Traces(accessOf(one.store), one.store.ids).find(false));
     random.pick<() => unknown>([
       () => (counter.increment(n), note(n)),
       () => code(() => store.transaction(() => counter.decrement(n))) ?? note(-n),
