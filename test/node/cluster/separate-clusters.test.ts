@@ -1,3 +1,5 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { expect, it, vi } from 'vitest';
@@ -11,7 +13,8 @@ async function aServerInUse(name: string) {
   const node = await createNode({ ...options, listen: '127.0.0.1:0', returnMs: 0, stopMs: 0 });
   atTheEnd(() => node.close());
   node.store.register(name).set('own');
-  await expect.poll(() => node.parts.replicator.membership.clusterId.current).toBeDefined();
+  // The ID is saved a moment after it was drawn.
+  await expect.poll(() => readFile(join(options.data, 'members'), 'latin1')).toContain('clusterIds');
   return { node, options };
 }
 
