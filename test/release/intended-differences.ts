@@ -105,6 +105,14 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
   },
   {
     issue: 'BP',
+    corrects: 'the same, where a transaction gives a time to a key and deletes it, while another region creates it',
+    what: 'value',
+    needs: [/transaction.*ttl.*tx\.delete/, /^(?!await)/],
+    before: ABSENT,
+    now: PRESENT,
+  },
+  {
+    issue: 'BP',
     corrects: 'a covered debit was refused behind another write',
     what: 'acceptance',
     needs: [/decrement/],
