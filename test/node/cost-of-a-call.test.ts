@@ -11,11 +11,12 @@ import { aClient } from './nodes.js';
 
 /**
  * Per phone call: at the node that executes its three transactions, and at its peer. Interpreted code allocates
- * about twice as much as the optimised code of a server.
+ * about twice as much as the optimised code of a server. The bounds include the packing of the receipts after ten
+ * seconds, which falls into the measurement only on a slow machine.
  */
 const BOUNDS: Readonly<Record<'writer' | 'peer', Counts>> = {
   writer: { heapBytes: 210_000, lookups: 13, cells: 2.6, decodings: 3, journalBytes: 1600 },
-  peer: { heapBytes: 100_000, lookups: 4, cells: 2.6, decodings: 0, journalBytes: 1300 },
+  peer: { heapBytes: 100_000, lookups: 4, cells: 2.6, decodings: 0, journalBytes: 1350 },
 };
 const [ACCOUNTS, BATCH, MEASURED] = [20, 200, 600];
 
