@@ -21,13 +21,13 @@ beforeAll(async () => {
   eu = await running(['start', '--listen', '127.0.0.1:0', '--region', 'eu', '--join', join], 1);
   db = await connect(join, PATIENT);
   page = await chromium.context.newPage();
-}, 60_000);
+});
 
 afterAll(async () => {
   await db?.close();
   await chromium?.stop();
   for (const node of [us, eu]) node?.child.kill('SIGKILL');
-}, 30_000);
+});
 
 const click = (name: string): Promise<void> => page.getByRole('button', { name, exact: true }).last().click();
 const fill = (label: string, text: string): Promise<void> => page.getByLabel(label, { exact: true }).last().fill(text);

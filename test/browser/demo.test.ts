@@ -11,12 +11,12 @@ beforeAll(async () => {
   chromium = await browser();
   demo = await running(['demo', '--port', '17400'], 3);
   pages = await Promise.all(demo.urls.map(open));
-}, 60_000);
+});
 
 afterAll(async () => {
   await chromium?.stop();
   await demo?.stop();
-}, 30_000);
+});
 
 async function open(url: string): Promise<Page> {
   const page = await chromium.context.newPage();

@@ -15,13 +15,13 @@ beforeAll(async () => {
   chromium = await browser();
   node = await running(['start', '--listen', '127.0.0.1:0', '--region', 'north'], 1);
   db = await connect(node.urls[0] as string, PATIENT);
-}, 60_000);
+});
 
 afterAll(async () => {
   await db?.close();
   await chromium?.stop();
   await node?.stop();
-}, 30_000);
+});
 
 /** Returns an update of a Yjs document with a text. */
 function written(text: string): Uint8Array {

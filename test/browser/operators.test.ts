@@ -30,13 +30,13 @@ beforeAll(async () => {
   page = await chromium.context.newPage();
   await page.setViewportSize({ width: 390, height: 844 });
   await page.goto(`${first.urls[0]}/#/data`);
-}, 60_000);
+});
 
 afterAll(async () => {
   await db?.close();
   await chromium?.stop();
   for (const { child } of nodes) child.kill('SIGKILL');
-}, 30_000);
+});
 
 async function result(): Promise<string | null> {
   return page.locator('[data-result]').textContent();

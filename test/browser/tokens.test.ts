@@ -27,13 +27,13 @@ beforeAll(async () => {
     1,
   );
   merganser('import', join(folder, 'keys'));
-}, 60_000);
+});
 
 afterAll(async () => {
   await chromium?.stop();
   await node?.stop();
   rmSync(folder, { recursive: true, force: true });
-}, 30_000);
+});
 
 it('shows what the access token permits: keys that it may read, or everything', async () => {
   const reader = merganser('token', 'create', 'reader', '--allow', 'read:cart/*').split('\n').at(-1) as string;

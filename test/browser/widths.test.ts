@@ -22,12 +22,12 @@ beforeAll(async () => {
     db.register('<img src=x onerror=alert(1)>').set('<script>alert(1)</script>'),
   ]);
   await db.close();
-}, 60_000);
+});
 
 afterAll(async () => {
   await chromium?.stop();
   await Promise.all(nodes.map((node) => node.stop()));
-}, 30_000);
+});
 
 describe('the page of a node', () => {
   it.each([320, 390, 512, 768, 1024, 1920])('fits a screen of %i pixels, even with long names', async (width) => {
