@@ -76,6 +76,14 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
   },
   {
     issue: 'BP',
+    corrects: 'the same, where the key has expired since, and another type has taken its name',
+    what: 'refusal',
+    needs: [/expire\(|EXPIRE/, /^(?!await).*ttl/],
+    before: /^accepted$/,
+    now: /^TYPE_CONFLICT$/,
+  },
+  {
+    issue: 'BP',
     corrects: 'the remains of an earlier key changed what is left of one that has expired in a network partition',
     what: 'value',
     needs: [
@@ -118,6 +126,14 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     needs: [/decrement/],
     before: /^INSUFFICIENT_RIGHTS$/,
     now: /^accepted$/,
+  },
+  {
+    issue: 'BP',
+    corrects: 'its price: a transaction that waits fetches rights, which a region lacks in a later network partition',
+    what: 'refusal',
+    needs: [/^(?!await).*decrement.*decrement/, /^await.*decrement.*decrement/, /cut/],
+    before: /^accepted$/,
+    now: /^INSUFFICIENT_RIGHTS$/,
   },
   {
     issue: 'BP',
@@ -166,6 +182,23 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     needs: [/^(?!await).*(\.bounded', LIMITS\)\.delete|delete\('\w+\.bounded)/, /loseAnswers/, /cut|kill/],
     before: ABSENT,
     now: /^bounded /,
+  },
+  {
+    issue: 'BR',
+    corrects: 'the same, where the other value then covers fewer debits',
+    what: 'refusal',
+    needs: [/^(?!await).*\.bounded', LIMITS\)\.delete/, /loseAnswers/, /cut/, /kill/],
+    before: /^accepted$/,
+    now: /^INSUFFICIENT_RIGHTS$/,
+  },
+  {
+    issue: 'BR',
+    corrects: 'nothing: which rights two crashes freeze depends on the timing of unrelated writes, in both releases',
+    what: 'refusal',
+    needs: [/kill/, /restart/, /decrement/],
+    steps: 2,
+    before: /^accepted$/,
+    now: /^INSUFFICIENT_RIGHTS$/,
   },
   {
     issue: 'BR',
