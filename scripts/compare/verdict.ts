@@ -83,6 +83,8 @@ export async function judge(
       if (row < 0 || cause === undefined) return { failure, rows: [...rows], accepted };
       rows.add(row);
       causes.add(cause.id);
+      // The data is compared once neither build has that write.
+      if (failure.difference.what === 'refusal') break;
     }
     program = { ...program, steps: program.steps.filter(({ id }) => !causes.has(id)) };
   }

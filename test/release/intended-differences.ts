@@ -76,6 +76,15 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
   },
   {
     issue: 'BP',
+    corrects: 'the same, where the time of that creation has passed',
+    what: 'value',
+    needs: [/^await.*(expire\(|EXPIRE)/, /^(?!await).*ttl: '(5|15|45)s'/],
+    without: /\.register/,
+    before: PRESENT,
+    now: ABSENT,
+  },
+  {
+    issue: 'BP',
     corrects: 'the same, where the key has expired since, and another type has taken its name',
     what: 'refusal',
     needs: [/expire\(|EXPIRE/, /^(?!await).*ttl/],
