@@ -242,6 +242,15 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     now: /^(register|map) /,
   },
   {
+    issue: 'BR',
+    corrects: 'a side effect of that: two concurrent zeros are listed as one value',
+    what: 'value',
+    needs: [/SET \S+ 0\b/],
+    steps: 2,
+    before: /^register \[ '0', \[ '0', '0' \] \]$/,
+    now: /^register \[ '0', \[ '0' \] \]$/,
+  },
+  {
     issue: 'BS',
     corrects: 'a write was skipped although its id had come with another amount',
     what: 'refusal',
