@@ -202,6 +202,14 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
   },
   {
     issue: 'BR',
+    corrects: 'the same, where the refused transaction no longer asks for the rights of its debit',
+    what: 'refusal',
+    needs: [/\.bounded', LIMITS\)\.delete.*decrement/, /cut/, /heal/],
+    before: /^accepted$/,
+    now: /^INSUFFICIENT_RIGHTS$/,
+  },
+  {
+    issue: 'BR',
     corrects: 'nothing: which rights two crashes freeze depends on the timing of unrelated writes, in both releases',
     what: 'refusal',
     needs: [/kill/, /restart/, /decrement/],
