@@ -282,19 +282,20 @@ describe('a checkpoint', () => {
   });
 
   it('is encoded in slices of a few hundred cells while the node has time to spare', async () => {
-    let now = 0;
+    const start = 1e9;
+    let now = start;
     const machine = await Machine.start(new FailingDisk(Random.seeded(1)), { now: () => now, checkpointBytes: 0 });
     await machine.settle();
     fill(machine, 20_000);
     const tasks = vi.spyOn(background, 'add').mockReturnValue();
     await machine.journal.save();
     const encodeChunk = Reflect.get(BulkSend.prototype, 'encodeChunk');
-    // Each cell takes two microseconds.
+    // Each cell takes two microseconds. Earlier tests may have left checkpoints running, whose cells do not count.
     const chunks = vi.spyOn(BulkSend.prototype, 'encodeChunk').mockImplementation(function (this: BulkSend, ...all) {
-      now += all[3] / 500;
+      if (this.startedAt >= start) now += all[3] / 500;
       return encodeChunk.apply(this, all);
     });
-    const origin = performance.now();
+    const origin = performance.now() - start;
     const clock = vi.spyOn(performance, 'now').mockImplementation(() => origin + now);
     onTestFinished(() => [tasks, chunks, clock].forEach((spy) => spy.mockRestore()));
     // The scheduler of the process remembers real turns, also of other tests, and lengthens its slices after long ones.
