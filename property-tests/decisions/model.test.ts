@@ -12,7 +12,7 @@ const THREE: Bounds = {
   takeovers: 0,
   timeouts: 0,
 };
-const LATE: Bounds = { ...THREE, origins: ['c', 'b'], elections: 1, takeovers: 1, timeouts: 1 };
+const LATE: Bounds = { ...THREE, origins: ['c', 'b'], elections: 1, takeovers: 1, timeouts: 1, steps: 10 };
 const CASES: Record<string, Bounds> = {
   'an election': { ...THREE, elections: 1 },
   'a takeover and a timeout': { ...THREE, takeovers: 1, timeouts: 1 },
@@ -30,7 +30,7 @@ const CASES: Record<string, Bounds> = {
   ...extent(
     {},
     {
-      'an election and a reboot': { ...THREE, elections: 1, reboots: 1 },
+      'an election and a reboot': { ...THREE, elections: 1, reboots: 1, steps: 13 },
       'an election, a takeover and a timeout': LATE,
     },
   ),

@@ -17,6 +17,8 @@ export interface Bounds {
   readonly reboots: number;
   readonly takeovers: number;
   readonly timeouts: number;
+  /** The length of the longest history, for bounds with too many states to visit them all. */
+  readonly steps?: number;
   readonly bug?: 'unsaved vote' | 'unchosen grant' | 'forgotten grants' | 'withdrawn request';
 }
 
@@ -210,7 +212,8 @@ export function enumerate(bounds: Bounds) {
   const keyOf = keysOfStates();
   const seen = new Set<string>();
   let decided = 0;
-  for (let level: [string, State][] = [['', firstState(bounds)]]; level.length > 0;) {
+  let level: [string, State][] = [['', firstState(bounds)]];
+  for (let steps = 0; level.length > 0 && steps < (bounds.steps ?? Infinity); steps++) {
     const next: typeof level = [];
     for (const [history, state] of level)
       for (const [action, successor] of successorsOf(state, bounds)) {
