@@ -196,10 +196,12 @@ const AIMED_FAULTS: Readonly<Record<string, Fault>> = {
     const { files, loop, random } = world;
     const names = withOthers(world, victim).flatMap(({ name, isReady }) => (isReady === true ? name : []));
     const rollBacks = names.map((name) => snapshotOf(files.get(folderOf(name))));
+    const takenAt = loop.now;
     const restore = (): void => {
       const victims = world.running.filter(({ name }) => names.includes(name));
       if (world.isHealed || victims.length < names.length) return;
       world.say(`RESTORE ${names.join(' ')}`);
+      world.restores.push({ takenAt, restoredAt: loop.now });
       reboot(world, victims, random.below(ms / 2 + 1));
       for (const rollBack of rollBacks) rollBack();
     };

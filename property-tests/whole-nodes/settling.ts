@@ -88,11 +88,11 @@ function evictAbsent(world: World): void {
 }
 
 /**
- * A node that all others have forgotten, because they were restored from older snapshots, asks for its reset. If it is
- * not ready, the operator acts only once the healthy nodes serve: they must not need that reset.
+ * A node asks for its reset if all others have forgotten it or its writes, because they were restored from older
+ * snapshots. If it is not ready, the operator acts only once the healthy nodes serve: they must not need that reset.
  */
 function resetForgotten(world: World): void {
-  if (!world.faults.includes('join')) return;
+  if (!world.faults.includes('join') && !hasRevivedWrites(world)) return;
   const asksForReset = ({ node }: Process): boolean => node?.parts.replicator.membership.divergence !== undefined;
   const doHealthyServe = world.running.every((one) => one.isReady === true || asksForReset(one));
   for (const process of world.running) {
@@ -103,6 +103,13 @@ function resetForgotten(world: World): void {
     world.kill(process, /* losesPower */ false);
     world.files.remove(folderOf(process.name));
   }
+}
+
+/** Whether a snapshot has brought back writes that the restore of an older one had erased. */
+function hasRevivedWrites({ restores }: World): boolean {
+  return restores.some((first, i) =>
+    restores.slice(i + 1).some(({ takenAt }) => first.takenAt < takenAt && takenAt <= first.restoredAt),
+  );
 }
 
 /** Resets the partitions whose last copy a crash has taken, as an operator would. */

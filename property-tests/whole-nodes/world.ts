@@ -103,6 +103,8 @@ export class World implements Environment {
   readonly unheardLeaves = new Set<string>();
   /** Whether a region may have been without members. */
   hasLostRegion = false;
+  /** The snapshots that were restored. */
+  readonly restores: { takenAt: number; restoredAt: number }[] = [];
   /** When the last node that has left for a while starts again. */
   returnsUntil = 0;
   /** Until then, clients work more slowly, so that a long outage costs little to simulate. */
