@@ -81,25 +81,6 @@ describe('after a move to a node that lacks its writes', () => {
     expect([us.store.set('tags').values(), us.store.register('turn').get()]).toEqual([['foreign'], 69]);
   });
 
-  it('a flag that is enabled again keeps its expiry, unless it was off in between', async () => {
-    const { us, eu, db, move, healed } = await cutOff();
-    const other = await aClient(urlOf(eu));
-    const hours = { again: 2, shortened: 1, toggled: Infinity, 'toggled by another': Infinity };
-    const keys = Object.keys(hours);
-    for (const key of keys) await db.flag(key).enable({ ttl: '2h' });
-    await move();
-    await db.flag('toggled').disable();
-    for (const key of keys) await db.flag(key).enable(key === 'shortened' ? { ttl: '1h' } : undefined);
-    await other.flag('toggled by another').disable();
-    await other.flag('toggled by another').enable();
-    await healed();
-    for (const { store } of [us, eu]) {
-      expect(keys.filter((key) => store.flag(key).enabled())).toEqual(keys);
-      const hoursOf = (key) => Math.round(store.ttl(key) / 3_600_000);
-      expect(Object.fromEntries(keys.map((key) => [key, hoursOf(key)]))).toEqual(hours);
-    }
-  });
-
   it('a leave ends a join with a later timestamp, although the node of the join repairs it late', async () => {
     const { us, eu, link, db, move, healed } = await cutOff();
     const ahead = vi.spyOn(us.parts.engine.replica.clock, 'wall', 'get').mockReturnValue(Date.now() + 10_000);

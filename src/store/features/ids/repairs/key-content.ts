@@ -4,11 +4,9 @@ import { NO_SLOT } from '../../../../crdt/memory/slots.js';
 import { touchOf } from '../../../../crdt/register/register-writes.js';
 import { register } from '../../../../crdt/register/register.js';
 import { expiry, isNewLife } from '../../../../crdt/scalars/expiry.js';
-import { flag } from '../../../../crdt/scalars/flag.js';
 import { LIVE } from '../../../replica/cells/cells.js';
 import type { Replica } from '../../../replica/replica.js';
 import { type CellVersions, type Dot, dotsAt, type Place, versionsAt } from '../../../data-types/versions.js';
-import { type Dots, includes } from './executions.js';
 
 /** It reads the store only when it is asked, and must not outlive the next write. */
 export class KeyContent {
@@ -39,13 +37,6 @@ export class KeyContent {
       const live = changes.filter(({ isLive }) => isLive);
       return live.length > 1 && live.some((one) => one.actor === actor);
     });
-  }
-
-  /** Whether the key is a flag that has a version of these writes. */
-  isFlagEnabledBy(writes: Dots): boolean {
-    return versionsAt(this.#replica, [this.#key], /* isDeep */ false).some(
-      ({ changes, tag }) => tag === flag.tag && changes.some((one) => one.isLive && includes(writes, one)),
-    );
   }
 
   /** When the key expires, or NEVER. */

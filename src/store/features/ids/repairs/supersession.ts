@@ -70,7 +70,7 @@ export class Judgement {
     this.#cell = cell;
     this.#evidence = evidence;
     this.#live = cell.changes.filter(({ isLive }) => isLive);
-    this.#overwrites = evidence.overwrites.filter((one) => !this.#isDisplaced(one) && !this.#keepsExpiry(one));
+    this.#overwrites = evidence.overwrites.filter((overwrite) => !this.#isDisplaced(overwrite));
     this.#repetitions = this.#overwrites.filter(({ isRepetition }) => isRepetition);
   }
 
@@ -205,16 +205,6 @@ export class Judgement {
   }
 
   // Expiry.
-
-  /**
-   * An `enable` without a time overwrites a flag, but not its expiry. Once its version is gone, somebody may have
-   * switched the flag off, and the expiry must not end a new one (test/client/write-order.test.ts).
-   */
-  #keepsExpiry({ execution }: Overwrite): boolean {
-    const { changes, isExpiry } = this.#cell;
-    if (!isExpiry || changes.some(({ actor, dot }) => actor === execution.actor && dot > execution.from)) return false;
-    return this.#evidence.key.isFlagEnabledBy(execution);
-  }
 
   /** Whether this is the last expiry of a place, and something is left there that it must end. */
   #mustExpire(causes: readonly Dots[]): boolean {
