@@ -100,6 +100,12 @@ export const ALPHABETS: Readonly<Record<string, Alphabet>> = {
       ...FAILOVERS,
     ],
   },
+  'second thoughts': {
+    type: 'document',
+    nodes: TWO,
+    start: ['ann sets in', 'us meets eu'],
+    steps: ['ann shortens', 'ann persists', 'seconds pass', ...FAILOVERS],
+  },
   tokens: {
     type: 'register',
     nodes: TWO,

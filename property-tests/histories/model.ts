@@ -66,11 +66,20 @@ class Model {
     const isMissing = found.ttl === undefined;
     if (isMissing && !['sets', 'deletes', 'increments'].includes(write.verb)) return [];
     const mayHaveSurvived = [...execution.past].some((other) => other.write.verb === 'deletes');
-    if (write.verb === 'persists' && found.ttl === 'never' && !mayHaveSurvived) return [];
+    if (write.verb === 'persists' && found.ttl === 'never' && !mayHaveSurvived && !this.#missesOwnWrite(execution))
+      return [];
     const assigned = fieldsOf(write, this.#history.setting, attempt);
     const isWhole = write.verb === 'sets' || write.verb === 'deletes' || isMissing;
     const removed = isWhole ? FIELDS.filter((field) => !(field in assigned)) : write.verb === 'mutes' ? ['music'] : [];
     return [Object.assign(execution, { assigned, removed, found, ttl: write.ttl })];
+  }
+
+  /** Whether its node had no execution of an earlier write of its client. */
+  #missesOwnWrite({ attempt, past, write }: Execution): boolean {
+    const isKnown = ({ name }: Execution): boolean => [...past].some((one) => one.name === name);
+    return this.#history.executions.some(
+      (one) => one.write.client === write.client && one.attempt < attempt && !isKnown(one),
+    );
   }
 
   #precedes(a: Execution, b: Execution): boolean {

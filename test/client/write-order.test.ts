@@ -81,6 +81,30 @@ describe('after a move to a node that lacks its writes', () => {
     expect([us.store.set('tags').values(), us.store.register('turn').get()]).toEqual([['foreign'], 69]);
   });
 
+  it('a persist ends the expiry that its client has given before', async () => {
+    const keys = ['counter', 'register', 'set', 'calls:1', 'in a transaction'];
+    const { us, eu, db, move, healed } = await cutOff(async (first) => {
+      await first.counter('counter').increment(1);
+      await first.register('register').set(1);
+      await first.set('set').add('a');
+      await first.collection('calls').set('1', { state: 'ringing' });
+      await first.counter('in a transaction').increment(1);
+      await first.map('fields').assign({ a: 1, b: 2 });
+      await first.gauge('gauge').set(1);
+    });
+    for (const key of keys) await db.expire(key, '1h');
+    await db.map('fields').expire('a', '1h');
+    await move();
+    await db.map('fields').persist('a');
+    for (const key of [...keys.slice(0, -1), 'gauge', 'missing']) await db.persist(key);
+    await db.transaction((tx) => void tx.persist('in a transaction'));
+    await healed();
+    for (const { store } of [us, eu]) {
+      expect([...keys.map((key) => store.ttl(key)), store.map('fields').ttl('a')]).toEqual(Array(6).fill(Infinity));
+      expect([store.map('fields').get('b'), store.collection('calls').get('1')]).toEqual([2, { state: 'ringing' }]);
+    }
+  });
+
   it('a leave ends a join with a later timestamp, although the node of the join repairs it late', async () => {
     const { us, eu, link, db, move, healed } = await cutOff();
     const ahead = vi.spyOn(us.parts.engine.replica.clock, 'wall', 'get').mockReturnValue(Date.now() + 10_000);

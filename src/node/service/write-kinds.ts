@@ -85,7 +85,7 @@ const TABLE: Table = {
     assign: overwrites('fields'),
     expire: IDEMPOTENT,
     expireAt: IDEMPOTENT,
-    persist: IDEMPOTENT,
+    persist: { ...IDEMPOTENT, leavesVersions: true },
   },
   sorted: { set: overwrites('name'), increment: ADDS, delete: removes('element'), clear: removes('key') },
   bounded: {

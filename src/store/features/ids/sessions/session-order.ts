@@ -121,7 +121,7 @@ export class SessionOrder {
       this.#nextWrite = 0;
     }
     this.#lastHadId = hasId;
-    this.#order.isInDoubt = this.isInDoubt;
+    this.#access.isInDoubt = this.isInDoubt;
     this.#order.mayLack = this.mayLack;
     this.#dotBeforeWrite = this.#dot;
     if (this.#first !== 0) return;
@@ -133,7 +133,7 @@ export class SessionOrder {
 
   /** Call it at the end of a turn, and at a refusal. @param last the last write that was executed */
   endSpan(last: number): void {
-    this.#order.isInDoubt = false;
+    this.#access.isInDoubt = false;
     this.#order.mayLack = undefined;
     const [first, from] = [this.#first, this.#from];
     this.#first = 0;
@@ -150,8 +150,8 @@ export class SessionOrder {
   /** Call it in doubt, right after a write has succeeded. @param addressed empty if it was skipped as a duplicate */
   noteOverwrite(write: number, addressed: readonly Addressed[], once: Once): void {
     const order = this.#order;
-    assert(order.isInDoubt, 'an overwrite in doubt has begun in this turn');
-    order.isInDoubt = false;
+    assert(this.#access.isInDoubt, 'an overwrite in doubt has begun in this turn');
+    this.#access.isInDoubt = false;
     const places = addressed.map(({ place }) => place);
     const ids = places.map(idOfPlace);
     const hasRemoval = addressed.some(({ isRemoval }) => isRemoval);
