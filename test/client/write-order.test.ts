@@ -89,18 +89,20 @@ describe('after a move to a node that lacks its writes', () => {
       await first.set('set').add('a');
       await first.collection('calls').set('1', { state: 'ringing' });
       await first.counter('in a transaction').increment(1);
-      await first.map('fields').assign({ a: 1, b: 2 });
+      await first.map('fields').assign({ a: 1, b: 2, c: 3 });
       await first.gauge('gauge').set(1);
     });
     for (const key of keys) await db.expire(key, '1h');
-    await db.map('fields').expire('a', '1h');
+    for (const field of ['a', 'c']) await db.map('fields').expire(field, '1h');
     await move();
+    await db.map('fields').expire('c', Infinity);
     await db.map('fields').persist('a');
     for (const key of [...keys.slice(0, -1), 'gauge', 'missing']) await db.persist(key);
     await db.transaction((tx) => void tx.persist('in a transaction'));
     await healed();
     for (const { store } of [us, eu]) {
-      expect([...keys.map((key) => store.ttl(key)), store.map('fields').ttl('a')]).toEqual(Array(6).fill(Infinity));
+      expect(keys.map((key) => store.ttl(key))).toEqual(keys.map(() => Infinity));
+      expect(['a', 'c'].map((field) => store.map('fields').ttl(field))).toEqual([Infinity, Infinity]);
       expect([store.map('fields').get('b'), store.collection('calls').get('1')]).toEqual([2, { state: 'ringing' }]);
     }
   });

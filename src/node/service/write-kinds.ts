@@ -43,6 +43,7 @@ const APPENDS: WriteKind = { duplicate: 'undone' };
 const ADDS: WriteKind = { duplicate: 'undone', amount: 'n' };
 /** It can empty its key, whose expiry must then not return to the client's next write (ids/repairs/write-order.ts). */
 const EMPTIES: WriteKind = { ...IDEMPOTENT, isRemoval: true };
+const SETS_EXPIRY: WriteKind = { ...IDEMPOTENT, leavesVersions: true };
 const overwrites = (address: Address): WriteKind => ({ ...IDEMPOTENT, address });
 const removes = (address: Address): WriteKind => ({ ...EMPTIES, address });
 
@@ -50,7 +51,7 @@ const TABLE: Table = {
   store: {
     delete: removes('key'),
     transaction: { duplicate: 'undone', leavesVersions: true, writesOtherKeys: true },
-    expire: { ...IDEMPOTENT, leavesVersions: true },
+    expire: SETS_EXPIRY,
     setDocument: overwrites('key'),
     updateDocument: overwrites('fields'),
     declareCollection: IDEMPOTENT,
@@ -83,9 +84,9 @@ const TABLE: Table = {
     delete: removes('element'),
     clear: removes('key'),
     assign: overwrites('fields'),
-    expire: IDEMPOTENT,
-    expireAt: IDEMPOTENT,
-    persist: { ...IDEMPOTENT, leavesVersions: true },
+    expire: SETS_EXPIRY,
+    expireAt: SETS_EXPIRY,
+    persist: SETS_EXPIRY,
   },
   sorted: { set: overwrites('name'), increment: ADDS, delete: removes('element'), clear: removes('key') },
   bounded: {
