@@ -64,6 +64,18 @@ function inFixedOrder(answer, field) {
   return answer.toSorted((a, b) => rankOf(a) - rankOf(b) || a.id.localeCompare(b.id));
 }
 
+/** The previous release sorts the fields of a hash when it copies it. They now keep their order, as in Redis. */
+function isReorderedCopy(earlier, call, before, now) {
+  if (!/^\["H(?:GETALL|KEYS|VALS)"/.test(call) || !earlier.some((one) => /^\["(?:RENAME|COPY|MOVE)/.test(one)))
+    return false;
+  const itemsOf = (answer) =>
+    answer
+      .match(call.includes('HGETALL') ? /'[^']*', '[^']*'/g : /'[^']*'/g)
+      ?.toSorted()
+      .join();
+  return itemsOf(before) !== undefined && itemsOf(before) === itemsOf(now);
+}
+
 function withoutWording(answer) {
   if (answer instanceof Error) return `error ${answer.message.split(' ')[0]}`;
   if (Array.isArray(answer)) return answer.map(withoutWording);
@@ -79,7 +91,7 @@ it('gives the answers of the previous release, or corrected ones', { timeout: 60
       const program = await randomProgram(topic, seed);
       for (const [i, call] of program.entries()) {
         const [before, now] = await Promise.all(callers.map((make) => make(call)));
-        if (before === now) continue;
+        if (before === now || isReorderedCopy(program.slice(0, i), call, before, now)) continue;
         const corrected = CORRECTED_ANSWERS.find(
           (one) => one.call.test(call) && (one.before?.test(before) ?? true) && (one.now?.test(now) ?? true),
         );
