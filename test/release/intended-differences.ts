@@ -113,6 +113,15 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     now: /./,
   },
   {
+    issue: 'BX',
+    corrects:
+      'a persist after a failover did nothing at a node that knew no expiry; it now wins over a concurrent one too',
+    what: 'expiry',
+    needs: [SETS_EXPIRY, /failOver/, /\.persist\(/],
+    before: TIMED,
+    now: NEVER,
+  },
+  {
     issue: 'BP',
     corrects: 'a key ended at the time of a deleted one',
     what: 'value',
