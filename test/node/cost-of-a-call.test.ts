@@ -15,8 +15,8 @@ import { aClient } from './nodes.js';
  * seconds, which falls into the measurement only on a slow machine.
  */
 const BOUNDS: Readonly<Record<'writer' | 'peer', Counts>> = {
-  writer: { heapBytes: 210_000, lookups: 13, cells: 2.6, decodings: 3, journalBytes: 1600 },
-  peer: { heapBytes: 100_000, lookups: 4, cells: 2.6, decodings: 0, journalBytes: 1350 },
+  writer: { heapBytes: 210_000, lookups: 13, cells: 2.6, decodings: 3, journalBytes: 1330 },
+  peer: { heapBytes: 100_000, lookups: 4, cells: 2.6, decodings: 0, journalBytes: 1330 },
 };
 const [ACCOUNTS, BATCH, MEASURED] = [20, 200, 600];
 

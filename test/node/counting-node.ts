@@ -34,6 +34,7 @@ import { GCProfiler, getHeapStatistics } from 'node:v8';
 import { Driver } from ${urlOf('node/cluster/driver')};
 import { createNode } from ${urlOf('node/index')};
 import { AnswerGate } from ${urlOf('node/storage/answer-gate')};
+import { Journal } from ${urlOf('node/storage/journal')};
 import { TransactionReader } from ${urlOf('protocol/transaction')};
 import { Cells, NO_PARENT } from ${urlOf('store/replica/cells/cells')};
 import { engineOf } from ${urlOf('store/engine')};
@@ -76,6 +77,18 @@ Driver.prototype.step = function () {
 
 // How many answers share an append depends on the speed of the disk, so here they wait for none.
 Object.defineProperty(AnswerGate.prototype, 'confirmed', { get: () => Infinity });
+
+// A slow machine would divide a burst among more appends, and each of them repeats the keys that all calls change.
+// So the journal runs only while a request to sync is open.
+const { step: stepJournal, requestSync } = Journal.prototype;
+let requested;
+Journal.prototype.requestSync = function () {
+  queueMicrotask(() => (requested = engineOf(node.store).replica.vv.clone()));
+  requestSync.call(this);
+};
+Journal.prototype.step = function () {
+  if (requested !== undefined && !this.synced.covers(requested)) stepJournal.call(this);
+};
 
 // What was allocated is either still in use, or was freed by a collection.
 const collections = new GCProfiler();
