@@ -12,6 +12,8 @@ import { FAILOVER_AFTER_MS, FailoverRun } from './failover-run.js';
 
 const JOBS = 10_000;
 const TAKEOVER_MS = 5000;
+/** A worker knows only one node. On a busy machine, its restart can outlast BullMQ's default lock of 30 seconds. */
+const JOB_LOCK_MS = 300_000;
 const host = '127.0.0.1';
 const ignore = (): void => undefined;
 
@@ -117,7 +119,9 @@ class Run {
     const ports = nodes.map(({ globalPort: port }) => ({ connection: { host, port } }));
     const work = async ({ data }: { data: { n: number } }): Promise<void> =>
       void (runs[data.n] = (runs[data.n] ?? 0) + 1);
-    const workers = ports.map((options) => new Worker(this.#key, work, options).on('error', ignore));
+    const workers = ports.map((options) =>
+      new Worker(this.#key, work, { ...options, lockDuration: JOB_LOCK_MS }).on('error', ignore),
+    );
     const queues = ports.map((options) => new Queue(this.#key, options).on('error', ignore));
     try {
       await Promise.all([...workers, ...queues].map((one) => one.waitUntilReady()));
