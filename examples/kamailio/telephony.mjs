@@ -5,10 +5,13 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 
 const HOST = '127.0.0.1';
 const env = { ...process.env, PATH: `${process.env.PATH}:/usr/sbin` };
+/** A program binds its port only some time after it has got it, and until then the system may offer that port again. */
+const givenPorts = new Set();
 
 export function areProgramsInstalled() {
   return ['kamailio', 'sipp'].every((program) => spawnSync(program, ['-v'], { env }).error === undefined);
@@ -19,18 +22,21 @@ async function freeUdpPort() {
   await once(socket, 'listening');
   const { port } = socket.address();
   await once(socket.close(), 'close');
+  if (givenPorts.has(port)) return await freeUdpPort();
+  givenPorts.add(port);
   return port;
 }
 
-/** `near` and `far` are the ports of two nodes. Without `isQuiet`, the programs print their errors. */
-export async function startSwitch({ id, region, near, far, leaseMs = 25_000, isQuiet = false }) {
+/** `near` and `far` are the ports of two nodes. `log` gets each line of the programs' errors. */
+export async function startSwitch({ id, region, near, far, leaseMs = 25_000, log = console.error }) {
   const [port, desk] = [await freeUdpPort(), await freeUdpPort()];
   const folder = mkdtempSync(join(tmpdir(), 'kamailio-'));
   const running = new Set();
   // Each program leads a process group, so that `kill` reaches its workers.
   function run(program, words, output = 'ignore') {
-    const stdio = ['ignore', output, isQuiet ? 'ignore' : 'inherit'];
+    const stdio = ['ignore', output, 'pipe'];
     const child = spawn(program, words.map(String), { cwd: folder, detached: true, env, stdio });
+    createInterface(child.stderr).on('line', log);
     running.add(child.on('exit', () => running.delete(child)));
     return child;
   }

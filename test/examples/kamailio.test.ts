@@ -1,9 +1,20 @@
 /** Real Kamailio and SIPp with the configuration of examples/kamailio. */
-import { expect, it, vi } from 'vitest';
+import { once } from 'node:events';
+import { connect, createServer } from 'node:net';
+import { beforeEach, expect, it, vi } from 'vitest';
 // @ts-expect-error The example is JavaScript.
 import { startSwitch } from '../../examples/kamailio/telephony.mjs';
 import { Cluster } from '../processes/cluster.js';
+import { freePort } from '../processes/free-port.js';
 import { aClient, aFolder, aNode, atTheEnd, urlOf } from '../node/nodes.js';
+
+// The programs complain about each restart and cut, so their errors are printed only for a test that fails.
+const errors: string[] = [];
+const log = (line: string) => void errors.push(line);
+beforeEach(({ onTestFailed }) => {
+  errors.length = 0;
+  onTestFailed(() => console.error(errors.slice(-40).join('\n')));
+});
 
 it("a subscriber has SIPp's figures through a restart and a cut, and a killed switch's calls end", async () => {
   const died = vi.fn();
@@ -23,8 +34,8 @@ it("a subscriber has SIPp's figures through a restart and a cut, and a killed sw
   );
   const shows = async (figures: object) => await expect.poll(() => board).toMatchObject(figures);
   const switches = [
-    await startSwitch({ id: 1, region: 'us', near: us.port, far: eu.port, leaseMs: 10_000, isQuiet: true }),
-    await startSwitch({ id: 2, region: 'eu', near: eu.port, far: us.port, leaseMs: 10_000, isQuiet: true }),
+    await startSwitch({ id: 1, region: 'us', near: us.port, far: eu.port, leaseMs: 10_000, log }),
+    await startSwitch({ id: 2, region: 'eu', near: eu.port, far: us.port, leaseMs: 10_000, log }),
   ];
   atTheEnd(() => switches.forEach((one) => one.kill()));
   const call = (calls: number) =>
@@ -56,7 +67,7 @@ it('calls that end while no node runs leave afterwards, and those that go on out
   const options = { node: 'us-1', data: await aFolder() };
   const node = await aNode(options);
   const port = Number(new URL(urlOf(node)).port);
-  const pbx = await startSwitch({ id: 1, region: 'us', near: port, far: port, leaseMs: 3000, isQuiet: true });
+  const pbx = await startSwitch({ id: 1, region: 'us', near: port, far: port, leaseMs: 3000, log });
   atTheEnd(() => pbx.kill());
   const counts = ({ store }) => ['calls/acme', 'calls/globex'].map((key) => store.presence(key).count());
   await expect.poll(() => node.store.presence('switches').count()).toBe(1);
@@ -68,4 +79,34 @@ it('calls that end while no node runs leave afterwards, and those that go on out
   await ending;
   const again = await aNode({ ...options, listen: `127.0.0.1:${port}` });
   await expect.poll(() => counts(again)).toEqual([0, 2]);
+});
+
+it('a switch that starts while its far node is down writes at the near one', async () => {
+  const node = await aNode();
+  const near = Number(new URL(urlOf(node)).port);
+  const pbx = await startSwitch({ id: 1, region: 'us', near, far: await freePort(new Set()), log });
+  atTheEnd(() => pbx.kill());
+  await expect.poll(() => node.store.presence('switches').count()).toBe(1);
+});
+
+it('a switch counts although it has missed the reply that its lease is new', async () => {
+  const node = await aNode();
+  const port = Number(new URL(urlOf(node)).port);
+  let isLost = false;
+  const proxy = createServer((client) => {
+    const server = connect(port, '127.0.0.1');
+    for (const socket of [client, server]) socket.on('error', () => {});
+    client.pipe(server);
+    server.on('data', (reply) => {
+      if (isLost || node.store.leases('').length === 0) return void client.write(reply);
+      isLost = true;
+      client.end();
+    });
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  atTheEnd(() => void proxy.close());
+  const pbx = await startSwitch({ id: 1, region: 'us', near: proxy.address().port, far: port, log });
+  atTheEnd(() => pbx.kill());
+  await expect.poll(() => node.store.presence('switches').count()).toBe(1);
+  expect(isLost).toBe(true);
 });
