@@ -122,6 +122,15 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     now: NEVER,
   },
   {
+    issue: 'BX',
+    corrects: 'the same, where that time has passed',
+    what: 'value',
+    needs: [SETS_EXPIRY, /failOver/, /\.persist\(/],
+    without: REMOVES,
+    before: ABSENT,
+    now: PRESENT,
+  },
+  {
     issue: 'BP',
     corrects: 'a key ended at the time of a deleted one',
     what: 'value',
