@@ -10,9 +10,9 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Release } from '../src/testing/simulator/release.js';
 
-export const PREVIOUS: string = process.env['PREVIOUS'] ?? '35cb3a53';
+export const PREVIOUS: string = process.env['PREVIOUS'] ?? '5db26098';
 /** The release before that one. Its nodes must be refused, and its data must open. */
-export const REFUSED: string = '57db8974';
+export const REFUSED: string = '35cb3a53';
 
 /** Returns the folder of the release's build. */
 export function buildOf(release: string): string {
@@ -69,17 +69,6 @@ export function commandOf(build: string): string {
 export async function releaseOf(build: string): Promise<Release> {
   const { href } = pathToFileURL(join(build, 'dist', 'testing', 'simulator', 'release.js'));
   const { CURRENT } = (await import(/* @vite-ignore */ href)) as { readonly CURRENT: Release };
-  await addSetScore(build);
   // A copy, because the simulator tells releases apart by their identity, and may itself run from this build.
   return { ...CURRENT };
-}
-
-/** The model of sorted sets calls this method of a cursor. Release 0.9 has it as a function. */
-async function addSetScore(build: string): Promise<void> {
-  const load = (file: string) =>
-    import(/* @vite-ignore */ pathToFileURL(join(build, 'dist/store/writes/elements', file)).href);
-  const [{ Elements }, { setScore }] = await Promise.all([load('elements.js'), load('element-writes.js')]);
-  Elements.prototype.setScore ??= function (this: unknown, ...operands: unknown[]): unknown {
-    return setScore(this, ...operands);
-  };
 }

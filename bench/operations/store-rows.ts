@@ -96,7 +96,7 @@ const IN_THE_SDK: readonly Entry[] = [
   ['waitFor', 'waitFor', '1', 'out', (db, _, { store }) => db.waitFor(store.token())],
   ['fresh', 'fresh', '1', 'out', (db) => db.fresh()],
   ['settled', 'settled', '1', 'out', (db) => db.settled()],
-  ['stateSum requestRights unreceived streamAfter', '', '1', 'out', BY_THE_SDK],
+  ['stateSum requestRights unreceived', '', '1', 'out', BY_THE_SDK],
 ];
 
 function rowOf(via: 'sdk' | 'embedded', [codes, name, cost, fixture, call]: Entry): Row {

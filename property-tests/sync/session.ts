@@ -4,7 +4,7 @@
  */
 import { cellDigest } from '../../src/store/replica/digests/digest.js';
 import type { Engine } from '../../src/store/engine.js';
-import { Deflation } from '../../src/node/cluster/peers/deflate.js';
+import { Zstandard } from '../../src/node/cluster/peers/zstandard.js';
 import { testIdentity } from '../../src/testing/identity.js';
 import type { Random } from '../../src/testing/random.js';
 import type { ReplicatorOptions } from '../../src/sync/options.js';
@@ -73,7 +73,7 @@ export function recordSession(
     parkMs: 60,
     heartbeatMs: 20,
     scrubMs: 30,
-    compression: Object.assign(new Deflation(true), name === 'a' && { hasZstd: false }),
+    compression: new Zstandard(true),
   };
   const lab = new Lab();
   const before = newReceiver(lab, options);

@@ -7,7 +7,7 @@
  *
  * STREAMS sets the number of streams, SEED the first one; a failure names the values that repeat it.
  */
-import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import { zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { Reader, Writer } from '../../src/base/bytes.js';
 import { isErrorCode } from '../../src/base/error.js';
@@ -133,12 +133,12 @@ function withExtreme(random: Random, message: Uint8Array, at: number): Uint8Arra
 
 /** Returns the content of a compressed message, if it can be inflated. */
 function inflated(message: Uint8Array): Uint8Array | undefined {
-  if (message[0] !== wire.DEFLATED) return undefined;
+  if (message[0] !== wire.ZSTD) return undefined;
   try {
     const r = new Reader(message);
     r.byte();
     r.uint();
-    return inflateRawSync(r.rest());
+    return zstdDecompressSync(r.rest());
   } catch {
     return undefined;
   }
@@ -146,9 +146,9 @@ function inflated(message: Uint8Array): Uint8Array | undefined {
 
 function deflated(random: Random, message: Uint8Array): Uint8Array {
   const w = new Writer();
-  w.byte(wire.DEFLATED);
+  w.byte(wire.ZSTD);
   w.uint(random.chance(90) ? message.length : random.below(2 * message.length + 1));
-  w.rest(deflateRawSync(message));
+  w.rest(zstdCompressSync(message));
   return w.finish();
 }
 

@@ -57,8 +57,7 @@ function describeWayBack({ oldestRelease, olderMembers = [] }: NodeStatus): stri
 }
 
 function describeDecisions({ decisions, node }: NodeStatus): string[] {
-  const { voters = [], decider, obstacle, areLocal = false } = decisions ?? {};
-  if (areLocal) return ['  conditions are checked at each node alone, until all members are upgraded'];
+  const { voters = [], decider, obstacle } = decisions ?? {};
   if (obstacle !== undefined) return [`  conditions are refused: ${obstacle}`];
   if (voters.every((voter) => voter === node)) return [];
   return [

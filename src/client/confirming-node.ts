@@ -63,7 +63,7 @@ export class ConfirmingNode {
       if (run !== this.#run) return;
       if (socket !== undefined && url === current) return this.#schedule(current, FIRST_PAUSE_MS, regions);
       if (socket !== undefined) return this.#connection.moveTo(url, socket);
-      // A node of release 0.9 cannot tell.
+      // Only a node that lacks the regions is a reason to move.
       if (url === current && outcome !== 'TOO_FEW_REGIONS') break;
     }
     this.#schedule(current, Math.min(2 * pause, MAX_PAUSE_MS), confirmed);

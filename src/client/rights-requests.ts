@@ -3,7 +3,7 @@
  * turn, and a queue would advance by one debit per round trip to another region.
  *
  * It asks only while the node refuses an earlier debit, because a queue is quick as long as the rights are there.
- * A request is a hint: if it fails, as at a node before 0.10, the debit fetches its rights in its turn.
+ * A request is a hint: if it fails, the debit fetches its rights in its turn.
  */
 import { performance } from './real-time.js';
 import { Op } from '../protocol/methods.js';

@@ -54,16 +54,15 @@ const UNREACHABLE = 21;
 const TOKEN_EXPIRES = 24;
 const SUBSCRIPTION_DOC = 25;
 
-/** The level in FEATURES. `featureLevelOf` in methods.ts lists the operations that need more than the oldest level. */
+/** The level in FEATURES. A release that adds operations raises it, because a node ends a client that sends an unknown one. */
 export const FEATURE_LEVEL = 5;
-const OLDEST_FEATURE_LEVEL = 4;
 
 /** Errors: UNSUPPORTED_VERSION if a node of this level is too old for this client. */
 export function checkFeatureLevel(level: number): void {
-  if (level >= OLDEST_FEATURE_LEVEL) return;
+  if (level >= FEATURE_LEVEL) return;
   throw new MerganserError(
     'UNSUPPORTED_VERSION',
-    "the node is too old for this SDK; upgrade it to 0.9 or later, or use the SDK of the node's release",
+    "the node is too old for this SDK; upgrade it to 0.10 or later, or use the SDK of the node's release",
   );
 }
 

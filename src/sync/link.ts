@@ -41,8 +41,6 @@ export class Link implements Origin {
   member: Member | undefined;
   /** The newest protocol version that both ends support; known from the peer's HELLO on. */
   protocol: number = OLDEST_PROTOCOL;
-  /** Whether both ends have Zstandard; known from the peer's HELLO on. */
-  usesZstd = false;
   /** False while the transport applies backpressure. The driver sets it through `Replicator.writable`. */
   writable = true;
   /** Whether no frames may pass, because this replica lacks values (replication/missing-values.ts). */

@@ -180,9 +180,9 @@ export class Links {
     if (message.length < SHORT_BYTES && link.leastRttMs <= NEAR_RTT_MS) return message;
     let packer = this.#packers.get(link);
     if (packer === undefined) {
-      packer = this.#compression.packer(link.usesZstd);
+      packer = this.#compression.packer();
       this.#packers.set(link, packer);
     }
-    return pack(message, packer, link.usesZstd);
+    return pack(message, packer);
   }
 }

@@ -107,10 +107,10 @@ it.each([1, 2])(
     await expect.poll(() => reservedValues(nodes[0], RESERVED.evictedReserves).length).toBeGreaterThan(0);
     for (const { data } of [us, eu])
       await expect.poll(() => recordMore().then(() => countCheckpoints(data))).toBeGreaterThanOrEqual(partitions);
-    expect((await run(['status', '--at', url])).out).toContain('can return: 0.9; new features wait for eu, us');
+    expect((await run(['status', '--at', url])).out).toContain('can return: 0.10; new features wait for eu, us');
     const isAllowed = async () => {
       for (const node of nodes) await run(['rights', '--recover', '--yes', '--at', urlOf(node)]);
-      return (await run(['upgrade-check', '--to', '0.9', '--at', url])).out;
+      return (await run(['upgrade-check', '--to', '0.10', '--at', url])).out;
     };
     await expect.poll(isAllowed).toContain('can be restarted');
 

@@ -12,7 +12,7 @@ import { PREVIOUS_PROGRAM, REFUSED_PROGRAM } from './previous-build.js';
 
 const taken = new Set<number>();
 const LONGER_THAN_A_SUSPICION_MS = 20_000;
-const ADVICE = 'must first run release 0.9, without --compatible-with';
+const ADVICE = 'must first run release 0.10, without --compatible-with';
 
 /** The node is not ready yet. */
 async function aMachine(node, program, seeds = [], ...more) {
@@ -50,13 +50,13 @@ async function upgrade(machine, program) {
   await machine.start();
 }
 
-it('a node refuses a seed of 0.8, and says what to do', async () => {
+it('a node refuses a seed of 0.9, and says what to do', async () => {
   const present = await aMachine('new', PROGRAM, [await aReadyMachine('old', REFUSED_PROGRAM)]);
   await expect.poll(() => statusOf(present)).toContain('UNSUPPORTED_VERSION');
   expect((await fetch(`${present.url}/readyz`)).ok).toBe(false);
 });
 
-it('after the first write of a present node, a node of 0.9 refuses one of 0.8, so an id counts once', async () => {
+it('after the first write of a present node, a node of 0.10 refuses one of 0.9, so an id counts once', async () => {
   const previous = await aReadyMachine('previous', PREVIOUS_PROGRAM);
   await (await aClient(previous.url)).counter('calls').increment();
   const present = await aReadyMachine('new', PROGRAM, [previous]);
@@ -69,7 +69,7 @@ it('after the first write of a present node, a node of 0.9 refuses one of 0.8, s
   expect(await Promise.all([previous, present, old].map(callsAt))).toEqual([11, 11, 11]);
 });
 
-it('the check refuses, and a present node waits, until no member of 0.8 runs', async () => {
+it('the check refuses, and a present node waits, until no member of 0.9 runs', async () => {
   const previous = await aReadyMachine('previous', PREVIOUS_PROGRAM);
   const old = await aReadyMachine('old', REFUSED_PROGRAM, [previous]);
   for (const machine of [previous, old]) await expect.poll(() => check(machine)).toContain(`old ${ADVICE}`);
@@ -88,12 +88,12 @@ it('the check refuses, and a present node waits, until no member of 0.8 runs', a
   await expect.poll(() => check(previous)).toContain('can be restarted');
 }, 180_000);
 
-it('a node of 0.9 with --compatible-with 0.8 counts as one of 0.8', async () => {
-  const held = await aReadyMachine('held', PREVIOUS_PROGRAM, [], '--compatible-with', '0.8');
+it('a node of 0.10 with --compatible-with 0.9 counts as one of 0.9', async () => {
+  const held = await aReadyMachine('held', PREVIOUS_PROGRAM, [], '--compatible-with', '0.9');
   expect(await check(held)).toContain(`held ${ADVICE}`);
 });
 
-it('a stopped cluster of 0.8 starts with the present release, and keeps its members', async () => {
+it('a stopped cluster of 0.9 starts with the present release, and keeps its members', async () => {
   const us = await aReadyMachine('us', REFUSED_PROGRAM);
   const eu = await aReadyMachine('eu', REFUSED_PROGRAM, [us]);
   await book(us, 1, 'first');

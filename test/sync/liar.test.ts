@@ -14,7 +14,7 @@ import { itAtSize } from '../at-size.js';
 import { EPOCH_MS, Lab } from './lab.js';
 import {
   LINK,
-  DEFLATED,
+  ZSTD,
   connect,
   hello,
   message,
@@ -283,7 +283,7 @@ describe('fragments and chunks', () => {
     ['fragments that change their mind', [fragment(0, 40, 3), fragment(1, 50, 3)], MALFORMED],
     ['a fragment of nothing', [fragment(0, 40, 0)], MALFORMED],
     ['a fragment of something else', [fragment(0, 1, 1)], MALFORMED],
-    ['a message in a message', [message(DEFLATED, DEFLATED, DEFLATED)], MALFORMED],
+    ['a message in a message', [message(ZSTD, ZSTD, ZSTD)], MALFORMED],
   ])('%s', (_, messages, code) => {
     expect(outcome(...messages)).toBe(code);
   });

@@ -11,7 +11,7 @@ import { writeTable } from '../../src/sync/membership/table-message.js';
 import { EPOCH_MS, Lab, type LabNode } from './lab.js';
 
 export const LINK = 1000;
-export const DEFLATED = 15;
+export const ZSTD = 21;
 
 /** The default issuer of a dot is the incarnation that names its actor. */
 type ClaimedHello = Partial<Omit<Hello, 'vv'>> & {

@@ -248,7 +248,7 @@ export const SERVER_OPTIONS: readonly ServerOption[] = [
   {
     name: 'compatible-with',
     value: '<release>',
-    help: 'use nothing newer than release 0.9, the only value, so that an upgrade can be undone',
+    help: 'use nothing newer than release 0.10, the only value, so that an upgrade can be undone',
     details: 'See [operations.md](../operate/operations.md#upgrade)',
     withoutValue: 'this release',
     read: ([release]) => ({ compatibleWith: oneOf(release, [PREVIOUS_RELEASE] as const) }),

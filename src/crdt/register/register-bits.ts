@@ -51,8 +51,6 @@ export interface BitEdit {
   readonly ranges: readonly WrittenRange[];
   /** The result of `logBefore`. */
   readonly log: EditLog;
-  /** Whether the version gate allows a carried expiry. */
-  readonly mayCarry?: boolean;
 }
 
 /**
@@ -95,7 +93,7 @@ function hasSum({ header: { added, extension } }: SlotOfWrite): boolean {
 
 /** Edits the string that the register shows. @param now hybrid timestamp */
 export function editBits(slots: Slots, head: number, actor: number, dot: number, now: number, edit: BitEdit): number {
-  const { source, header } = continuation(slots, head, shownSlot(slots, head), actor, dot, edit.mayCarry === true);
+  const { source, header } = continuation(slots, head, shownSlot(slots, head), actor, dot, /* mayCarry */ true);
   const own = slots.actor(source) === actor ? logOf(slots, source) : undefined;
   const first = own === undefined ? dot : (decodeEditors(own)[0] as Editor).first;
   const edits = logAfter(edit, { ...slots.actors.get(actor), first, last: dot }, now);
@@ -113,8 +111,7 @@ export function createBits(
   edit: BitEdit,
 ): number {
   const edits = logAfter(edit, { ...slots.actors.get(actor), first: dot, last: dot }, write.time);
-  const carried = edit.mayCarry === true ? OF_NEW_KEY : undefined;
-  const header = { ...write, added: 0, isCopy: false, extension: { initial: [], carried, edits } };
+  const header = { ...write, added: 0, isCopy: false, extension: { initial: [], carried: OF_NEW_KEY, edits } };
   return overwrite(slots, head, actor, dot, storeWrite(slots, header, edit.value), BYTES);
 }
 

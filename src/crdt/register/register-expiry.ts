@@ -6,7 +6,7 @@
  * actor, in one of two forms:
  *
  *   with a value   the slot had a value already, and remembers its dot. A removal that has seen that dot makes it
- *                  bare, because it may be an edit. Without `outlivesValue`, it removes the slot
+ *                  bare, because it may be an edit. Of a stored touch without `outlivesValue`, it removes the slot
  *   bare           the touch applies while a write that it lists, or an edit of one, remains. After that it is an *orphan*
  *
  * Example: `us` writes a session with the dot 5, and touches it with the dot 7. `eu` deletes it after seeing only 5.
@@ -45,17 +45,9 @@ import { Revision, StoredValue } from './revision.js';
 export const ORPHANED: number = 1;
 
 /** Changes the expiry of a register that has a value. @param now hybrid timestamp */
-export function touch(
-  slots: Slots,
-  head: number,
-  actor: number,
-  dot: number,
-  until: number,
-  now: number,
-  outlivesValue = false,
-): number {
+export function touch(slots: Slots, head: number, actor: number, dot: number, until: number, now: number): number {
   if (plainBlock(slots, head) !== NO_BLOCK && slots.actor(head) === actor)
-    return touchInPlace(slots, head, dot, until, now, outlivesValue);
+    return touchInPlace(slots, head, dot, until, now);
   const winner = headerOf(slots, winnerOf(slots, head));
   const entries = entriesOf(slots, head).filter((slot) => !hasEndedBefore(slots, head, headerOf(slots, slot), winner));
   const own = slots.find(head, actor);
@@ -69,13 +61,18 @@ export function touch(
   const replaces = [...stamps];
   const stamp = Math.max(now, Math.max(...replaces) + 1);
   if (!entries.includes(own) || !hasValue(slots, own)) {
-    const stored = storeBare(slots, { stamp, valueDot: NO_VALUE, replaces, outlivesValue }, until, winner.isCached);
+    const stored = storeBare(
+      slots,
+      { stamp, valueDot: NO_VALUE, replaces, outlivesValue: true },
+      until,
+      winner.isCached,
+    );
     return replaceOwn(slots, head, actor, dot, stored, BYTES);
   }
   const header = headerOf(slots, own);
   const extension = {
     ...header.extension,
-    touch: { stamp, valueDot: valueDotOf(slots, own), replaces, outlivesValue },
+    touch: { stamp, valueDot: valueDotOf(slots, own), replaces, outlivesValue: true },
   };
   return replaceOwn(
     slots,
@@ -93,20 +90,13 @@ function storeBare(slots: Slots, bare: Touch, until: number, isCached: boolean):
 }
 
 /** `touch` for the usual state, in which the actor has made the only write. */
-function touchInPlace(
-  slots: Slots,
-  head: number,
-  dot: number,
-  until: number,
-  now: number,
-  outlivesValue: boolean,
-): number {
+function touchInPlace(slots: Slots, head: number, dot: number, until: number, now: number): number {
   const header = headerOf(slots, head);
   const { time, isCached, extension: before } = header;
   const replaces = stampsIn(header);
   const stamp = Math.max(now, Math.max(...replaces) + 1);
   const valueDot = before?.touch?.valueDot ?? slots.dot(head);
-  const extension: Extension = { touch: { stamp, valueDot, replaces, outlivesValue }, carried: before?.carried };
+  const extension: Extension = { touch: { stamp, valueDot, replaces, outlivesValue: true }, carried: before?.carried };
   slots.mayHaveTouches = slots.mayExpire = true;
   replaceHeader(slots, head, dot, { time, until, isCached, added: 0, isCopy: false, extension });
   return head;

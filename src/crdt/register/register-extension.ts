@@ -20,14 +20,14 @@ export interface Touch {
   readonly valueDot: number;
   /** The times of the writes, and the stamps of the touches, whose expiries no longer apply. */
   readonly replaces: readonly number[];
-  /** Whether it becomes bare when another actor removes its value, instead of going too. Needs protocol 9. */
+  /** Whether it becomes bare when another actor removes its value, instead of going too. Every new touch does. */
   readonly outlivesValue?: boolean | undefined;
 }
 
 /** The `valueDot` of a *bare* touch, whose slot has no value. */
 export const NO_VALUE: number = 0;
 
-/** Marks an edit, which only carries its expiry (register-carried.ts). Needs protocol 9. */
+/** Marks an edit, which only carries its expiry (register-carried.ts). */
 export interface Carried {
   /** The time of the write that was edited first, by which touches refer to it; or OWN_TIME. */
   readonly origin: number;

@@ -25,7 +25,7 @@ export function addsUp(slots: Slots, head: number, write: WriteHeader): boolean 
  * The header from which the actor's next change of the write in `shown` starts. `source` is the actor's own slot if that
  * counts for the write. Otherwise it is `shown`, and the header is that of a copy without changes. A run
  * without a written number moves on to the shown write, and so gets its expiry.
- * @param mayCarry whether the version gate allows a carried expiry
+ * @param mayCarry whether the change carries the expiry of its key; false for a field
  */
 export function continuation(
   slots: Slots,

@@ -86,7 +86,7 @@ export function addDecimal(
  * @param until if the register has no value: when the new one expires
  * @param isCached if the register has no value: whether replicas may evict the new one
  * @param mayRun false in a cache, whose sums have no runs
- * @param mayCarry the same for a carried expiry
+ * @param mayCarry whether the increment carries the expiry of its key; false for a field
  */
 export function increment(
   slots: Slots,

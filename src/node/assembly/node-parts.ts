@@ -56,7 +56,7 @@ import { RELEASE } from '../runtime/package-folder.js';
 import type { OpenedStorage } from './object-storage.js';
 import { CopyRole } from './copy-role.js';
 import type { CopyHost, PartitionsPort } from './partition-ports.js';
-import { Deflation } from '../cluster/peers/deflate.js';
+import { Zstandard } from '../cluster/peers/zstandard.js';
 import { advertisedAddresses } from '../cluster/peers/advertised-addresses.js';
 import { homeOf } from '../cluster/peers/home.js';
 import { newIdentity } from '../cluster/peers/identity.js';
@@ -329,7 +329,7 @@ export class NodeParts {
       hasSecret: credentials.secret !== undefined,
       wall: (timing?.clock ?? SYSTEM_CLOCK).now,
       ...(timing && { downAfterMs: timing.downAfterMs }),
-      compression: new Deflation(compress),
+      compression: new Zstandard(compress),
       memory: this.memory.limit,
       ...(this.dataFolder && { disk: this.dataFolder }),
       ...ofRole,

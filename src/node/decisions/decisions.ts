@@ -13,7 +13,6 @@
  */
 import type { Claim } from '../../base/claims.js';
 import { MerganserError } from '../../base/error.js';
-import { DECISIONS } from '../../base/protocol-version.js';
 import { areSameVoters, type Config, Consensus, isQuorum, votersOf } from '../../sync/decisions/consensus.js';
 import { Decider, type Entry } from '../../sync/decisions/decider.js';
 import type { Driver } from '../cluster/driver.js';
@@ -99,11 +98,9 @@ export class Decisions<Redo> {
     return this.#host.replicator.membership.own.announced !== 'joining';
   }
 
-  /** False if this node decides at once, because it is alone or a member is too old. */
+  /** False if this node decides at once, because it is alone. */
   get areNeeded(): boolean {
-    if (this.#electorate.isAlone) return !this.#records.isEmpty && this.#records.requests.size > 0;
-    const { gate } = this.#host.engine;
-    return gate.isInUse(DECISIONS) || gate.membersBelow(DECISIONS).length === 0;
+    return !this.#electorate.isAlone || (!this.#records.isEmpty && this.#records.requests.size > 0);
   }
 
   /** Whether the node is about to send its clients away, so that a new write should wait and go to another node. */
@@ -178,7 +175,6 @@ export class Decisions<Redo> {
     const { dot } = engine;
     const consensus = this.#consensus;
     const obstacle = isNeeded ? this.#obstacle() : undefined;
-    if (isNeeded && obstacle === undefined) engine.withoutMemoryCheck(() => engine.gate.tryUse(DECISIONS));
     this.#vote();
     const { chosenSeq, board } = consensus;
     requester.step(board?.entries.filter(({ since }) => since <= chosenSeq) ?? [], obstacle, now);
@@ -227,7 +223,6 @@ export class Decisions<Redo> {
     if (!this.areNeeded || this.#obstacle() === undefined) return false;
     await waits.fresh({ timeoutMs: FINISH_MS });
     this.#electorate.assumeReached();
-    engine.withoutMemoryCheck(() => engine.gate.tryUse(DECISIONS));
     this.#consensus.stand({ voters: [engine.replica.node] });
     this.#log.warn({}, 'this node decides from now on, by the order of an operator');
     driver.notifySoon();
@@ -239,8 +234,7 @@ export class Decisions<Redo> {
   get status(): DecisionsStatus {
     const { engine } = this.#host;
     const { node } = engine.replica;
-    if (!this.areNeeded)
-      return this.#electorate.isAlone ? { voters: [node], decider: node } : { voters: [], areLocal: true };
+    if (!this.areNeeded) return { voters: [node], decider: node };
     const { config = this.#electorate.firstConfig(), currentBoard } = this.#consensus;
     return {
       voters: config ? votersOf(config) : [],

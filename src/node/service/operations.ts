@@ -112,8 +112,6 @@ export function performRead(store: Engine, target: Target, operation: Operation)
   if (isWait(operation)) throw new MerganserError('MALFORMED_MESSAGE', 'a wait for replication has no subscriptions');
   if (operation.code === Op.store.unreceived)
     throw new MerganserError('MALFORMED_MESSAGE', 'a question about missing writes has no subscriptions');
-  if (operation.code === Op.store.streamAfter)
-    throw new MerganserError('BAD_ARGUMENT', 'after would miss late entries: upgrade the SDK, and use since(id)');
   if (isCollectionRead(operation.code)) return readCollection(store, operation);
   if (operation.code === Op.store.totals) return store.openTotals.read(readTotalsOperand(operation));
   if (operation.code === Op.store.changes) {

@@ -1,7 +1,6 @@
 /** Writes backups of a running node, and merges them into it. backup.ts has their format. */
 import { MerganserError } from '../../base/error.js';
 import { toTimestamp } from '../../base/hlc.js';
-import { MARKED_COPIES } from '../../base/protocol-version.js';
 import type { Engine } from '../../store/engine.js';
 import type { ClusterSecret } from '../access/secret.js';
 import type { NodeLog } from '../runtime/log.js';
@@ -58,10 +57,9 @@ export class Backups {
     const { store, cluster, secret, log } = this.#options;
     const deletionsWaitFor = await this.#options.purge();
     if (deletionsWaitFor.length > 0) log.warn({ deletionsWaitFor }, 'a backup still names deleted keys');
-    const marksCopies = store.gate.allows(MARKED_COPIES);
     const slices = await this.#options.slices()?.beginBackup();
     try {
-      yield* writeBackup(store.replica, cluster, secret, { slices, marksCopies, deletionsWaitFor });
+      yield* writeBackup(store.replica, cluster, secret, { slices, deletionsWaitFor });
     } catch (error) {
       // Log the reason, because a download that has begun can no longer report it to the client.
       if (error instanceof MerganserError) log.warn({ code: error.code }, `ended a backup: ${error.message}`);

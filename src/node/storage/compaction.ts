@@ -15,7 +15,6 @@ import { addedMarksOf } from '../../store/features/erasure/added-marks.js';
 import { Traces } from '../../store/features/erasure/traces.js';
 import { RESERVED } from '../../store/replica/reserved-names.js';
 import { mayWriteInBackground } from '../../store/writes/background-writes.js';
-import { HASHED_TOMBSTONES } from '../../store/data-types/escrow/deleted-counters.js';
 import { Turn } from '../../system/turn.js';
 import { eraseRepliesInSessions } from './erased-replies.js';
 
@@ -103,7 +102,6 @@ export class Compaction {
 
   /** Has all members hurry to remove the traces of the keys that are deleted now. Errors: those of writes. */
   requestPurge(): void {
-    this.#openGate();
     this.#request('purge');
   }
 
@@ -124,21 +122,18 @@ export class Compaction {
   async compact(): Promise<CompactionResult> {
     const { now, pause } = this.#options;
     const { cluster, node: self } = this.#store.replica;
-    this.#openGate();
     const members = (): string[] => [self, ...cluster.otherRuns().map(({ node }) => node)];
     for (const node of Object.keys(this.#reports.value())) if (!members().includes(node)) this.#reports.delete(node);
     const [ticket, began] = [this.#request('files'), now()];
     const reportOf = (node: string): Report | undefined =>
       [this.#reportOf(node)].find((report) => report !== undefined && report.ticket >= ticket);
     const isAwaited = (node: string): boolean => {
-      if (cluster.absent().includes(node) || cluster.membersBelow(HASHED_TOMBSTONES).includes(node)) return false;
+      if (cluster.absent().includes(node)) return false;
       return reportOf(node) === undefined ? now() - began < BEGIN_MS : reportOf(node)?.waiting === undefined;
     };
     while (members().some(isAwaited)) await pause(POLL_MS);
     const reported = members().flatMap((node) => {
-      const unanswered = cluster.membersBelow(HASHED_TOMBSTONES).includes(node)
-        ? 'its release cannot compact; upgrade it'
-        : 'it has not answered, and compacts when it serves again';
+      const unanswered = 'it has not answered, and compacts when it serves again';
       return (reportOf(node)?.waiting ?? [unanswered]).map((text) => `${node}: ${text}`);
     });
     const evicted = this.#store.frontier.evicted.map(
@@ -179,11 +174,6 @@ export class Compaction {
     return ticket;
   }
 
-  /** Only an explicit request does this, because it ends the possibility of a rollback. */
-  #openGate(): void {
-    if (this.#store.replica.ghosts.hasDeletedCounters) accessOf(this.#store).gate.tryUse(HASHED_TOMBSTONES);
-  }
-
   #begin(work: () => Promise<unknown>): void {
     this.#isCompacting = true;
     void this.#inBackground(work()).finally(() => (this.#isCompacting = false));
@@ -212,8 +202,7 @@ export class Compaction {
     const { size, held } = await this.#purge(/* isThorough */ true, isRequested);
     const obstacles = this.obstacles();
     const cause = obstacles.length > 0 ? `wait for ${obstacles.join(', ')}` : 'are still needed; repeat this later';
-    const holders =
-      'a subscription, a snapshot, a session with exactlyOnce, a failover within the last hour, or an older release';
+    const holders = 'a subscription, a snapshot, a session with exactlyOnce, or a failover within the last hour';
     const waiting = [
       ...(size > 0 ? [`${size} traces of deleted keys ${cause}`] : []),
       ...(held > 0 ? [`the names of ${held} deleted keys stay for ${holders}`] : []),

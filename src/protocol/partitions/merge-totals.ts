@@ -33,7 +33,7 @@ export function totalsMerger(top?: number, isLive = false): Merge<TotalsResult> 
   const [mergeRankings, mergeTables] = [rankingMerger(top), tableMerger(isLive)];
   return (parts) => {
     const result = typeof parts[0]?.[0][1] === 'string' ? mergeRankings(parts) : mergeTables(parts);
-    const extras = parts.flatMap(([head]) => head[2] ?? []);
+    const extras = parts.map(([head]) => head[2]);
     const notes = new Notes();
     notes.findings = mergeFindings(parts.map(([head]) => head[2]?.findings));
     for (const [text, terms] of extras.flatMap((one) => one.notes)) notes.add(text, terms);

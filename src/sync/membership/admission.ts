@@ -37,7 +37,7 @@ import type { Reader } from '../../base/bytes.js';
 import { parseCluster, describeLayouts, describeSplit } from '../../base/cluster-name.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_START_AHEAD_MS } from '../../base/limits.js';
-import { PROTOCOL, RESERVED_NAMES } from '../../base/protocol-version.js';
+import { PROTOCOL } from '../../base/protocol-version.js';
 import { VersionVector } from '../../crdt/version-vector.js';
 import type { Replica } from '../../store/replica/replica.js';
 import { requiredProtocol } from '../../store/writes/version-gate.js';
@@ -56,7 +56,6 @@ export interface AdmissionOptions {
   readonly cluster: string;
   readonly protocol?: number;
   readonly home?: string | undefined;
-  readonly compression?: { readonly hasZstd: boolean } | undefined;
   readonly identity: Identity;
   /** Wall clock, milliseconds since 1970. */
   readonly wall: () => number;
@@ -159,9 +158,9 @@ export class Admission {
   }
 
   #origin(now: number): Pick<Hello, 'origin'> {
-    const { home, protocol = PROTOCOL } = this.#options;
+    const { home } = this.#options;
     this.#firstHelloAt ??= now;
-    if (home === undefined || protocol < RESERVED_NAMES) return {};
+    if (home === undefined) return {};
     return { origin: { home, ageMs: Math.max(0, Math.floor(now - this.#firstHelloAt)) } };
   }
 
@@ -171,7 +170,6 @@ export class Admission {
     this.#checkLayout(hello);
     checkClusterAndClock(hello, this.#replica.node, this.#options);
     link.protocol = Math.min(hello.protocol, this.#options.protocol ?? PROTOCOL);
-    link.usesZstd = hello.hasZstd === true && this.#options.compression?.hasZstd === true;
     checkProtocol(link, this.#replica);
     checkCertificate(link, hello);
     this.#checkIncarnation(hello);
@@ -321,7 +319,6 @@ export function makeHello(replica: Replica, options: AdmissionOptions): Hello {
     // Whether this node's member table names every node that has ever written.
     complete: replica.cluster.knowsAllNodes(),
     vv,
-    hasZstd: options.compression?.hasZstd === true,
   };
 }
 

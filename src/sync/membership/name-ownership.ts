@@ -33,7 +33,6 @@
  */
 import { type ErrorCode, MerganserError } from '../../base/error.js';
 import { MAX_MEMBERS, MAX_START_AHEAD_MS } from '../../base/limits.js';
-import { RESERVED_NAMES } from '../../base/protocol-version.js';
 import type { Links } from '../links.js';
 import type { Link } from '../link.js';
 import type { Goodbye } from '../wire/message.js';
@@ -245,7 +244,7 @@ export class NameOwnership {
     const { members, rivals } = this.#parts;
     const { node, incarnation, origin } = hello;
     const isOutnumbered = incarnation <= Math.max(known.incarnation, refusedUpTo(this.#ownRow, known));
-    if (!isOutnumbered || hello.key === known.key || origin === undefined || link.protocol < RESERVED_NAMES) return;
+    if (!isOutnumbered || hello.key === known.key || origin === undefined) return;
     const owner = members.get(node);
     const appearedAt = now - origin.ageMs;
     if (owner !== undefined && owner.echoedAt > appearedAt) rivals.noteRefused(hello, now);

@@ -16,7 +16,6 @@
  */
 import { type Reader, Writer } from '../../base/bytes.js';
 import { readName } from '../../base/name.js';
-import { RESERVED_NAMES } from '../../base/protocol-version.js';
 import type { Link } from '../link.js';
 import type { Links } from '../links.js';
 import { PerLink } from '../per-link.js';
@@ -98,7 +97,7 @@ export class Rivals {
   /** Call it after the member table was sent. */
   send(link: Link): void {
     const sent = this.#sent.of(link);
-    if (sent.changes === this.#changes || link.member === undefined || link.protocol < RESERVED_NAMES) return;
+    if (sent.changes === this.#changes || link.member === undefined) return;
     sent.changes = this.#changes;
     for (const node of this.#names.keys()) if (this.#table.get(node) === undefined) this.#names.delete(node);
     const entries = [...this.#names].flatMap(([node, { key, rivals }]) =>

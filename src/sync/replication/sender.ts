@@ -42,7 +42,6 @@ import type { FeedCheckpoints } from './feed-checkpoints.js';
 import { LazyPush } from './lazy-push.js';
 import { SendStream } from './send-stream.js';
 import type { ActorFilter } from './sent-changes.js';
-import { VALUE_PATCHES } from '../../base/protocol-version.js';
 
 const FIRST_EPOCH = 0;
 /** The position in the changes feed before all changes. */
@@ -133,7 +132,7 @@ export class Sender {
     applied.meet(link.admittedMember.acknowledged);
     const { protocol } = link;
     // The first frame of an epoch may be the answer to a patch without its base.
-    const mayPatch = protocol >= VALUE_PATCHES && seq > 0 && now >= stream.patchesFrom;
+    const mayPatch = seq > 0 && now >= stream.patchesFrom;
     const maxRestoredBytes = mayPatch ? this.#options.maxInFlightBytes * PATCHED_FACTOR : undefined;
     const header = { epoch, seq, full, confirmedDefinitions, base, applied, protocol, maxRestoredBytes };
     const bytes = encodeShortFrame(this.#replica, stream, header, this.#options.maxInFlightBytes * FRAME_FRACTION);

@@ -1,48 +1,45 @@
 /**
  * Compresses and decompresses the messages between nodes of different regions.
  *
- *   DEFLATED   length of the original message, the message as raw deflate (RFC 1951)
- *   ZSTD       the same with Zstandard (RFC 8878), if both nodes have it
+ *   ZSTD   length of the original message, the message in Zstandard (RFC 8878)
  *
- * Each contains exactly one message of another kind, so order and sequence numbers are unaffected. The
- * node provides the algorithm and decides whether compression pays (node/cluster/peers/deflate.ts). The length is checked
+ * It contains exactly one message of another kind, so order and sequence numbers are unaffected. The
+ * node provides the algorithm and decides whether compression pays (node/cluster/peers/zstandard.ts). The length is checked
  * before decompression, which never produces more than that, so a decompression bomb only ends its sender's link.
  */
 import { joinBytes } from '../../base/byte-array.js';
 import { Reader, Writer } from '../../base/bytes.js';
 import { MerganserError } from '../../base/error.js';
 import { MAX_PEER_MESSAGE_BYTES } from '../../base/limits.js';
-import { DEFLATED, ZSTD } from './message.js';
+import { ZSTD } from './message.js';
 
 /** Compresses the messages of one link, in order. Returns undefined if compression does not pay. */
 export type Packer = (message: Uint8Array) => Uint8Array | undefined;
 
 /** A compression algorithm. */
 export interface Compression {
-  readonly hasZstd: boolean;
   /** Creates the compressor for one link. */
-  packer(isZstd: boolean): Packer;
+  packer(): Packer;
   /**
    * Decompresses to exactly `length` bytes and never produces more. Errors: MALFORMED_MESSAGE if the length does not
    * match.
    */
-  unpack(packed: Uint8Array, length: number, isZstd: boolean): Uint8Array;
+  unpack(packed: Uint8Array, length: number): Uint8Array;
 }
 
 /** Compresses a message if that pays. */
-export function pack(message: Uint8Array, packer: Packer, isZstd: boolean): Uint8Array {
+export function pack(message: Uint8Array, packer: Packer): Uint8Array {
   const packed = packer(message);
   if (packed === undefined) return message;
   const w = new Writer();
-  w.byte(isZstd ? ZSTD : DEFLATED);
+  w.byte(ZSTD);
   w.uint(message.length);
   return joinBytes([w.finish(), packed]);
 }
 
 /** Decompresses a message if necessary. Errors: MESSAGE_TOO_LARGE, MALFORMED_MESSAGE. */
 export function unpack(bytes: Uint8Array, compression: Compression | undefined): Uint8Array {
-  const isZstd = bytes[0] === ZSTD;
-  if (compression === undefined || !(isZstd ? compression.hasZstd : bytes[0] === DEFLATED)) return bytes;
+  if (compression === undefined || bytes[0] !== ZSTD) return bytes;
   const r = new Reader(bytes);
   // Skip the kind.
   r.byte();
@@ -53,8 +50,7 @@ export function unpack(bytes: Uint8Array, compression: Compression | undefined):
       `a compressed message of ${length} bytes; the limit is ${MAX_PEER_MESSAGE_BYTES}`,
     );
   }
-  const message = compression.unpack(r.rest(), length, isZstd);
-  if (message[0] === DEFLATED || message[0] === ZSTD)
-    throw new MerganserError('MALFORMED_MESSAGE', 'a message is compressed twice');
+  const message = compression.unpack(r.rest(), length);
+  if (message[0] === ZSTD) throw new MerganserError('MALFORMED_MESSAGE', 'a message is compressed twice');
   return message;
 }

@@ -26,6 +26,7 @@ const MIN_NAMED_DOT_BYTES = 4;
 
 /** The tags of the optional fields, in their order. */
 const TABLE_HASH = 1;
+/** Every node sends it. One of release 0.10 would otherwise compress with deflate. */
 const HAS_ZSTD = 2;
 const HAS_CLUSTER_IDS = 3;
 const HAS_ORIGIN = 4;
@@ -67,8 +68,6 @@ export interface Hello {
   readonly vv: readonly NamedDot[];
   /** The hash of the sender's member table. Only the nodes of a large cluster send it (cluster-size.ts). */
   readonly tableHash?: number;
-  /** Whether the sender can decompress Zstandard, which depends on its Node.js. */
-  readonly hasZstd?: boolean;
   readonly clusterIds?: ClusterIds;
   readonly origin?: Origin;
 }
@@ -107,7 +106,7 @@ export function writeHello(hello: Hello): Uint8Array {
     w.byte(TABLE_HASH);
     w.uint(hello.tableHash);
   }
-  if (hello.hasZstd === true) w.byte(HAS_ZSTD);
+  w.byte(HAS_ZSTD);
   if (hello.clusterIds !== undefined) {
     w.byte(HAS_CLUSTER_IDS);
     writeClusterIds(w, hello.clusterIds);
@@ -145,10 +144,11 @@ export function readHello(r: Reader): Hello {
   const vv: NamedDot[] = [];
   for (let left = r.count(MIN_NAMED_DOT_BYTES); left > 0; left--) vv.push(readNamedDot(r));
   const hello = { protocol, oldestProtocol, cluster, node, incarnation, key, challenge, wall, hlc, complete, vv };
+  const table = skipTag(r, TABLE_HASH) && { tableHash: r.uint() };
+  skipTag(r, HAS_ZSTD);
   return {
     ...hello,
-    ...(skipTag(r, TABLE_HASH) && { tableHash: r.uint() }),
-    ...(skipTag(r, HAS_ZSTD) && { hasZstd: true }),
+    ...table,
     ...(skipTag(r, HAS_CLUSTER_IDS) && { clusterIds: readClusterIds(r) }),
     ...(skipTag(r, HAS_ORIGIN) && { origin: { home: readName(r), ageMs: r.uint() } }),
   };

@@ -42,8 +42,6 @@ export const TABLE = 12;
 export const DIGEST = 13;
 /** A request for the version vector, and the answer (barrier-message.ts). */
 export const BARRIER = 14;
-/** Another message, compressed (compressed-message.ts). */
-export const DEFLATED = 15;
 /** The signature that proves the sender's key, and the sender's row of the member table (handshake.ts). */
 export const PROOF = 17;
 /** The messages of partitions (partitions/channel-message.ts). Only clusters with partitions use it. */
@@ -52,7 +50,7 @@ export const CHANNELS = 18;
 export const INQUIRY = 19;
 /** Primaries and relayed Redis clients (node/primary/relay-message.ts). The driver passes it on. */
 export const RELAY = 20;
-/** Like DEFLATED, for a peer that has offered Zstandard in its HELLO. */
+/** Another message, compressed (compressed-message.ts). */
 export const ZSTD = 21;
 /** Whether a client of the sender waits for replication (replication/urgency.ts). */
 export const URGENCY = 22;

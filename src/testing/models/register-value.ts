@@ -20,7 +20,7 @@ import * as bits from './bits.js';
 import { type ActorOrder, type Event, observed, seenBy, unobserved } from './event.js';
 
 export type RegisterOp = RegisterChange & {
-  /** Whether protocol 9 was in use: an edit carries its expiry, and a touch outlives its value. */
+  /** Whether an edit carries its expiry. */
   readonly mayCarry?: boolean;
 };
 

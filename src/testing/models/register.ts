@@ -17,7 +17,6 @@ import {
   replacesRuns,
   shownValues,
 } from './register-value.js';
-import { CARRIED_EXPIRIES } from '../../base/protocol-version.js';
 import { addDecimal } from '../../crdt/register/register-sums.js';
 import { FIXED_ONE } from '../../base/fixed-point.js';
 import { spanOf } from '../../base/span.js';
@@ -65,9 +64,7 @@ function performExtended({ store, random, allows }: Scene, key: string): Registe
 
 /** Deletes, increments or sets the register, at random. Returns the operations for the model. */
 function performRandom(scene: Scene, key: string): RecordedOp<RegisterOp>[] {
-  const { store } = scene;
-  const mayCarry = store instanceof Engine && store.gate.isInUse(CARRIED_EXPIRIES);
-  return performAny(scene, key).map(({ op }) => ({ op: { ...op, mayCarry } }));
+  return performAny(scene, key).map(({ op }) => ({ op: { ...op, mayCarry: true } }));
 }
 
 function performAny(scene: Scene, key: string): RecordedOp<RegisterOp>[] {
@@ -176,7 +173,7 @@ function performEdit(
   const isFirst = op.kind === 'set';
   const shown = isFirst ? '' : type.value(slots, head);
   if (!bits.isString(shown)) return undefined;
-  const change = { ...bits.editOf(shown, edit), mayCarry: op.mayCarry === true };
+  const change = bits.editOf(shown, edit);
   const log = logBefore(slots, isFirst ? NO_SLOT : head, change, new VersionVector());
   if (log === undefined) return undefined;
   return isFirst
@@ -210,14 +207,16 @@ function drawOp(random: Random): RegisterOp {
  */
 export const registerSubject: Subject<RegisterOp> = {
   crdt: type.register,
-  draw: (random) => ({ ...drawOp(random), mayCarry: random.chance(70) }),
+  draw(random) {
+    const op = drawOp(random);
+    // The increments of fields carry no expiry.
+    return { ...op, mayCarry: random.chance(70) || op.kind !== 'increment' };
+  },
   perform(slots, head, self, dot, op) {
     if ((op.kind === 'edit' || op.kind === 'set') && op.bits !== undefined)
       return performEdit(slots, head, self, dot, op, op.bits);
     if (op.kind === 'touch')
-      return type.isCleared(slots, head)
-        ? undefined
-        : type.touch(slots, head, self, dot, op.until, op.time, op.mayCarry);
+      return type.isCleared(slots, head) ? undefined : type.touch(slots, head, self, dot, op.until, op.time);
     if (op.kind === 'increment' && op.n === 0.5)
       return typeof type.value(slots, head) === 'number'
         ? addDecimal(slots, head, self, dot, FIXED_ONE / 2n, op.mayRun, op.mayCarry)

@@ -15,7 +15,6 @@ const GROUP_BYTES = 8;
 export const PERIODIC: ReadonlySet<number | undefined> = new Set([HEARTBEAT, DIGEST, INQUIRY]);
 
 export const CODEC: Compression = {
-  hasZstd: true,
   // `packer` creates the compressor of a link, which returns undefined to leave a message uncompressed. Periodic
   // messages must stay uncompressed, because the simulator recognises them by their first byte.
   packer: () => (message) => (PERIODIC.has(message[0]) ? undefined : withoutZeros(message)),

@@ -59,8 +59,7 @@ export class Disks {
     const { replica } = store;
     const before = this.#folders.get(name);
     // The journal makes the process's actor known outside the process, so the replica must not change its actor.
-    // Release 0.9 has no host, and keeps the flag in its replica.
-    Object.assign('host' in store ? store.host : replica, { isActorOnDisk: true });
+    store.host.isActorOnDisk = true;
     // An evicted (`fenced`) node starts again without its data.
     const isUsable = before !== undefined && !before.owner.fenced;
     const files = isUsable ? (before.old ?? readableFiles(before)) : [];

@@ -166,7 +166,8 @@ export class Process {
       isFirst: () => this.isFirst(),
       ...plan.times,
       // One codec stands for both algorithms. A node that has not offered Zstandard refuses its kind of message.
-      compression: plan.isCompressed ? { ...CODEC, hasZstd: index !== 1 } : undefined,
+      // Without the flag, a process of release 0.10 would use another kind of message.
+      compression: plan.isCompressed ? Object.assign({ hasZstd: true }, CODEC) : undefined,
       memory: { share: 0, isFull: false, hasRoomFor: () => !this.#lacksMemory(plan, now()) },
       // The backoff after a frame was refused for lack of memory.
       postponeMs: lateAfterMs,

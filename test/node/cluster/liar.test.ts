@@ -6,7 +6,7 @@
 import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { deflateRawSync } from 'node:zlib';
+import { zstdCompressSync } from 'node:zlib';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { Reader, Writer } from '../../../src/base/bytes.js';
@@ -15,7 +15,7 @@ import { createNode, type MerganserNode } from '../../../src/node/index.js';
 import { newIdentity } from '../../../src/node/cluster/peers/identity.js';
 import { withMark, type MemberRow } from '../../../src/sync/membership/member-table.js';
 import { readTable } from '../../../src/sync/membership/table-message.js';
-import { Deflation } from '../../../src/node/cluster/peers/deflate.js';
+import { Zstandard } from '../../../src/node/cluster/peers/zstandard.js';
 import { unpack } from '../../../src/sync/wire/compressed-message.js';
 import { writeBegin } from '../../../src/sync/bulk/bulk-message.js';
 import * as wire from '../../../src/sync/wire/message.js';
@@ -118,7 +118,7 @@ class Liar {
   /** The member table that the node has sent. */
   async rows(): Promise<readonly MemberRow[]> {
     return vi.waitFor(() => {
-      const said = this.received.map((bytes) => unpack(bytes, new Deflation(true)));
+      const said = this.received.map((bytes) => unpack(bytes, new Zstandard(true)));
       const told = said.find(([kind]) => kind === wire.TABLE);
       if (told === undefined) throw new Error('there is no table');
       const r = new Reader(told);
@@ -348,9 +348,9 @@ describe('a bulk transfer or a fragmented frame', () => {
 });
 
 describe('a message', () => {
-  function deflated(length: number, packed: Uint8Array): Uint8Array {
+  function zstdMessage(length: number, packed: Uint8Array): Uint8Array {
     const w = new Writer();
-    w.byte(wire.DEFLATED);
+    w.byte(wire.ZSTD);
     w.uint(length);
     w.rest(packed);
     return w.finish();
@@ -360,11 +360,11 @@ describe('a message', () => {
     [
       'that decompresses to far more than it announces',
       MALFORMED,
-      () => [deflated(1000, deflateRawSync(new Uint8Array(1 << 26)))],
+      () => [zstdMessage(1000, zstdCompressSync(new Uint8Array(1 << 26)))],
     ],
-    ['that names gigabytes', 'MESSAGE_TOO_LARGE', () => [deflated(2 ** 40, new Uint8Array(9))]],
-    ['compressed twice', MALFORMED, () => [deflated(2, deflateRawSync(Uint8Array.of(wire.DEFLATED, 0)))]],
-    ['that was never compressed', MALFORMED, () => [deflated(100, new Uint8Array(50).fill(255))]],
+    ['that names gigabytes', 'MESSAGE_TOO_LARGE', () => [zstdMessage(2 ** 40, new Uint8Array(9))]],
+    ['compressed twice', MALFORMED, () => [zstdMessage(2, zstdCompressSync(Uint8Array.of(wire.ZSTD, 0)))]],
+    ['that was never compressed', MALFORMED, () => [zstdMessage(100, new Uint8Array(50).fill(255))]],
     ['above the size limit', 'MESSAGE_TOO_LARGE', () => [new Uint8Array(MAX_PEER_MESSAGE_BYTES + 1)]],
     [
       'with more members than there can be',

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { Driver } from '../../../src/node/cluster/driver.js';
 import { Urgency } from '../../../src/sync/replication/urgency.js';
 import { FRAME } from '../../../src/sync/wire/message.js';
-import { Deflation } from '../../../src/node/cluster/peers/deflate.js';
+import { Zstandard } from '../../../src/node/cluster/peers/zstandard.js';
 import { pack } from '../../../src/sync/wire/compressed-message.js';
 import { Lab, pair } from '../../sync/lab.js';
 import { Redis } from 'ioredis';
@@ -35,7 +35,7 @@ it.each([
   'a %s frame that no peer awaits is acknowledged late, without delaying a local write after it',
   (_, encode, isWatched) => {
     const lab = new Lab();
-    const [a, b] = [lab.start('a'), lab.start('b', { compression: new Deflation(false) })];
+    const [a, b] = [lab.start('a'), lab.start('b', { compression: new Zstandard(false) })];
     lab.link(a, b);
     lab.run(100);
     for (const node of [a, b, a]) {

@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import { deflateRawSync } from 'node:zlib';
+import { zstdCompressSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { Writer } from '../../../src/base/bytes.js';
 import { MAX_PEER_MESSAGE_BYTES } from '../../../src/base/limits.js';
-import { Deflation } from '../../../src/node/cluster/peers/deflate.js';
-import { DEFLATED, HEARTBEAT, ZSTD } from '../../../src/sync/wire/message.js';
+import { Zstandard } from '../../../src/node/cluster/peers/zstandard.js';
+import { HEARTBEAT, ZSTD } from '../../../src/sync/wire/message.js';
 import { writeHeartbeat } from '../../../src/sync/wire/heartbeat-message.js';
 import type { ReplicatorOptions } from '../../../src/sync/options.js';
 import { CODEC } from '../../../src/testing/simulator/codec.js';
@@ -28,12 +28,11 @@ function written(
   return { lab, a, b };
 }
 
-const compressed = ({ lab }: { lab: Lab }): number =>
-  lab.sent.filter(([kind]) => kind === DEFLATED || kind === ZSTD).length;
+const compressed = ({ lab }: { lab: Lab }): number => lab.sent.filter(([kind]) => kind === ZSTD).length;
 
 describe('messages to another region', () => {
   it('are compressed, and both ends count the bytes before and after compression', () => {
-    const { lab, a, b } = written({ compression: new Deflation(true) });
+    const { lab, a, b } = written({ compression: new Zstandard(true) });
     expect(compressed({ lab })).toBeGreaterThan(0);
     const [sent] = a.replicator.peers(lab.now);
     const [received] = b.replicator.peers(lab.now);
@@ -43,7 +42,7 @@ describe('messages to another region', () => {
   });
 
   it('have longer fragments while they compress well, but stay short on the link', () => {
-    const { lab, a, b } = written({ compression: new Deflation(true), fragmentBytes: 4000 });
+    const { lab, a, b } = written({ compression: new Zstandard(true), fragmentBytes: 4000 });
     const before = compressed({ lab });
     a.store.register('text').set('some text '.repeat(12_000));
     lab.run(100);
@@ -55,7 +54,7 @@ describe('messages to another region', () => {
   });
 
   it('are sent plain to a near peer, unless they are long', () => {
-    const { lab, a } = written({ compression: new Deflation(true) });
+    const { lab, a } = written({ compression: new Zstandard(true) });
     lab.run(3000);
     const counts = [200, 2000].map((repeats) => {
       const before = compressed({ lab });
@@ -66,18 +65,8 @@ describe('messages to another region', () => {
     expect(counts).toEqual([0, 1]);
   });
 
-  it.each([
-    [true, true, ZSTD],
-    [true, false, DEFLATED],
-    [false, true, DEFLATED],
-  ])('use Zstandard only if both nodes have it: %s and %s', (one, other, expected) => {
-    const { lab } = written({ compression: { ...CODEC, hasZstd: one } }, { compression: { ...CODEC, hasZstd: other } });
-    const kinds = lab.sent.map(([kind]) => kind).filter((kind) => kind === DEFLATED || kind === ZSTD);
-    expect(new Set(kinds)).toEqual(new Set([expected]));
-  });
-
   it('remain counted when the connection is lost', () => {
-    const { lab, a, b } = written({ compression: new Deflation(true) });
+    const { lab, a, b } = written({ compression: new Zstandard(true) });
     const before = a.replicator.peers(lab.now)[0]!;
     lab.cut(a, b);
     expect(a.replicator.peers(lab.now)[0]).toMatchObject({
@@ -88,9 +77,9 @@ describe('messages to another region', () => {
 
   it('are sent plain within a region or if compression is off, and compressed ones are still accepted', () => {
     const region = 'the same';
-    expect(compressed(written({ compression: new Deflation(true), region }))).toBe(0);
-    expect(compressed(written({ compression: new Deflation(false) }))).toBe(0);
-    expect(compressed(written({ compression: new Deflation(true) }, { compression: new Deflation(false) }))).toBe(1);
+    expect(compressed(written({ compression: new Zstandard(true), region }))).toBe(0);
+    expect(compressed(written({ compression: new Zstandard(false) }))).toBe(0);
+    expect(compressed(written({ compression: new Zstandard(true) }, { compression: new Zstandard(false) }))).toBe(1);
   });
 });
 
@@ -98,7 +87,7 @@ describe('a compressed message', () => {
   /** Returns the code with which a node ends a link after these messages. */
   function told(
     bytes: Uint8Array,
-    options: Partial<ReplicatorOptions> = { compression: new Deflation(true) },
+    options: Partial<ReplicatorOptions> = { compression: new Zstandard(true) },
   ): string | undefined {
     const lab = new Lab();
     const node = lab.start('b', options);
@@ -111,9 +100,9 @@ describe('a compressed message', () => {
     return closed === undefined ? undefined : `${closed.code}: ${closed.message}`;
   }
 
-  function deflated(length: number, packed: Uint8Array): Uint8Array {
+  function zstdMessage(length: number, packed: Uint8Array): Uint8Array {
     const w = new Writer();
-    w.byte(DEFLATED);
+    w.byte(ZSTD);
     w.uint(length);
     w.rest(packed);
     return w.finish();
@@ -124,38 +113,40 @@ describe('a compressed message', () => {
 
   it('is processed like the original', () => {
     expect(beat[0]).toBe(HEARTBEAT);
-    expect(told(deflated(beat.length, deflateRawSync(beat)))).toBeUndefined();
+    expect(told(zstdMessage(beat.length, zstdCompressSync(beat)))).toBeUndefined();
   });
 
   it('that is a decompression bomb closes the connection, at the latest at the length that it names', () => {
-    const bomb = deflateRawSync(new Uint8Array(64 << 20));
+    const bomb = zstdCompressSync(new Uint8Array(64 << 20));
     expect(bomb.length).toBeLessThan(100_000);
-    expect(told(deflated(64 << 20, bomb))).toMatch(/^MESSAGE_TOO_LARGE: liar: a compressed message of 67108864 bytes/);
-    expect(told(deflated(MAX_PEER_MESSAGE_BYTES, bomb))).toMatch(
+    expect(told(zstdMessage(64 << 20, bomb))).toMatch(
+      /^MESSAGE_TOO_LARGE: liar: a compressed message of 67108864 bytes/,
+    );
+    expect(told(zstdMessage(MAX_PEER_MESSAGE_BYTES, bomb))).toMatch(
       /^MALFORMED_MESSAGE: .*longer than the announced 4194304 bytes/,
     );
-    expect(told(deflated(0, bomb))).toMatch(/^MALFORMED_MESSAGE: .*longer/);
+    expect(told(zstdMessage(0, bomb))).toMatch(/^MALFORMED_MESSAGE: .*longer/);
   });
 
   it('closes the connection if it is too short, truncated, empty, malformed or compressed twice', () => {
-    const packed = deflateRawSync(beat);
-    expect(told(deflated(beat.length + 1, packed))).toBe(
+    const packed = zstdCompressSync(beat);
+    expect(told(zstdMessage(beat.length + 1, packed))).toBe(
       `MALFORMED_MESSAGE: liar: a compressed message has ${beat.length} of ${beat.length + 1} bytes`,
     );
-    expect(told(deflated(beat.length, packed.subarray(0, 3)))).toMatch(/^MALFORMED_MESSAGE: .*cannot be read/);
-    expect(told(deflated(beat.length, Uint8Array.of(0xff, 0xff, 0xff)))).toMatch(
+    expect(told(zstdMessage(beat.length, packed.subarray(0, 3)))).toMatch(/^MALFORMED_MESSAGE: .*cannot be read/);
+    expect(told(zstdMessage(beat.length, Uint8Array.of(0xff, 0xff, 0xff)))).toMatch(
       /^MALFORMED_MESSAGE: .*cannot be read/,
     );
-    expect(told(deflated(0, new Uint8Array()))).toMatch(/^MALFORMED_MESSAGE/);
-    expect(told(Uint8Array.of(DEFLATED))).toMatch(/^MALFORMED_MESSAGE/);
-    const once = deflated(beat.length, packed);
-    expect(told(deflated(once.length, deflateRawSync(once)))).toBe(
+    expect(told(zstdMessage(0, new Uint8Array()))).toMatch(/^MALFORMED_MESSAGE/);
+    expect(told(Uint8Array.of(ZSTD))).toMatch(/^MALFORMED_MESSAGE/);
+    const once = zstdMessage(beat.length, packed);
+    expect(told(zstdMessage(once.length, zstdCompressSync(once)))).toBe(
       'MALFORMED_MESSAGE: liar: a message is compressed twice',
     );
   });
 
   it('is refused by a node without compression', () => {
-    const message = deflated(beat.length, deflateRawSync(beat));
+    const message = zstdMessage(beat.length, zstdCompressSync(beat));
     expect(told(message, {})).toBe('MALFORMED_MESSAGE: liar: unknown message kind 15');
   });
 });

@@ -35,9 +35,7 @@ export interface RequestConnection extends DurabilityWaiter {
   /** The IP address of the client. */
   readonly address: string;
   /** Set at a node with partitions, whose copies must answer a probe. */
-  readonly router?:
-    | { readonly isRelay: boolean; awaitToken(token: string, accessToken: string | undefined): Promise<void> }
-    | undefined;
+  readonly router?: { awaitToken(token: string, accessToken: string | undefined): Promise<void> } | undefined;
   /** The buffer for answers, which the connection flushes to the socket. */
   readonly answers: AnswerWriter;
   /** Call this when the node has accepted the credentials of the client. */

@@ -241,6 +241,5 @@ function totalDecisions(all: readonly DecisionsStatus[]): DecisionsStatus {
   return {
     voters: [...new Set(all.flatMap(({ voters }) => voters))].sort(),
     obstacle: all.find(({ obstacle }) => obstacle !== undefined)?.obstacle,
-    ...(all.some(({ areLocal }) => areLocal) && { areLocal: true }),
   };
 }

@@ -30,7 +30,7 @@ export type Download = AsyncGenerator<Uint8Array, void, undefined>;
 
 type Task =
   | { readonly action: 'reserve' | 'backup' | 'digest' | 'compact' }
-  // Release 0.9 would ignore the newer options of `restore` and `import`, but refuses `copy` and `add`.
+  // Nodes of release 0.10 also send `restore` as `copy`, and `import` as `add`.
   | ({ readonly action: 'restore' | 'copy' } & Omit<RestoreRequest, 'unsigned'>)
   | { readonly action: 'export'; readonly prefix: string }
   | { readonly action: 'supplement' }

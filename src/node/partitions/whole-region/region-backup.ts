@@ -118,9 +118,8 @@ async function restorePart(
   part: Bytes,
   options: RestoreRequest,
 ): Promise<BackupSummary> {
-  const { add = false, replace = false, dryRun = false, prefix = '', to } = options;
-  if (to === undefined)
-    return parts.run(partition, { ...options, action: add || replace || dryRun ? 'copy' : 'restore' }, part);
+  const { replace = false, dryRun = false, prefix = '', to } = options;
+  if (to === undefined) return parts.run(partition, { ...options, action: 'restore' }, part);
   // Under their new names, the keys belong to other partitions.
   const [summary, { backup }] = await partitions.host.backups.read(part, /* unsigned */ false);
   const copied = await new RegionImport(partitions, parts, { ...options, replace, dryRun }).run(

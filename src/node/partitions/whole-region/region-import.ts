@@ -139,9 +139,7 @@ export class RegionImport {
   /** @param lines the numbers of the body's lines in the whole input */
   async #send(partition: number, body: Bytes, lines: readonly Pick<Line, 'number'>[]): Promise<void> {
     try {
-      const { add, bounded, to } = this.#options;
-      const action = add === true || bounded === true || to !== undefined ? 'add' : 'import';
-      const task = { ...this.#options, action, prefix: undefined, to: undefined } as const;
+      const task = { ...this.#options, action: 'import', prefix: undefined, to: undefined } as const;
       const summary = await this.#parts.run<CopySummary>(partition, task, body);
       this.#report = joinCopyReports([this.#report, summary], task.dryRun);
       for (const outcome of Object.keys(this.#summary) as (keyof ImportSummary)[])

@@ -22,10 +22,7 @@ import { RESERVED, reservedKey } from '../../replica/reserved-names.js';
 import { mayWriteInBackground } from '../../writes/background-writes.js';
 import type { CellWriter } from '../../writes/cell-writer.js';
 import { printableHashOf } from '../../writes/id-hash.js';
-import { requiredProtocol } from '../../writes/version-gate.js';
 
-/** The version of the protocol that knows the records. */
-export const HASHED_TOMBSTONES = 9;
 const PREFIX = reservedKey(RESERVED.deletedCounter);
 
 export class DeletedCounters {
@@ -82,12 +79,10 @@ export class DeletedCounters {
 
   /**
    * Makes a tombstone a ghost, once it has a record. Only the heir writes that, so that there is one version of it.
-   * Returns false if the version gate is closed.
    */
-  replace(cell: number): boolean {
+  replace(cell: number): void {
     const replica = this.#replica;
     const { cells, clock, cluster, node, self, slots } = replica;
-    if (requiredProtocol(replica) < HASHED_TOMBSTONES) return false;
     const generation = generationOf(slots, cells.head(cell));
     const isWriter = (cluster.heir() ?? node) === node && mayWriteInBackground(replica, this.#writer, 'joined');
     if (isWriter && this.#recorded(cell) < generation) {
@@ -97,7 +92,6 @@ export class DeletedCounters {
       );
     }
     this.#check(cell);
-    return true;
   }
 
   #checkMerged(): void {

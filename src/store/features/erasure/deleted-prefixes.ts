@@ -4,7 +4,6 @@
  * node had evicted (key-eviction/cache-flushes.ts).
  */
 import { isWholePrefix } from '../../../base/prefix.js';
-import { MARKED_COPIES } from '../../../base/protocol-version.js';
 import { LATER, type Steps } from '../../../base/steps.js';
 import type { VersionVector } from '../../../crdt/version-vector.js';
 import { Register } from '../../data-types/handles/register.js';
@@ -18,8 +17,7 @@ type Deletion = readonly [seen: string, areCopiesMarked: boolean];
 /** @param seen a session token from before the keys were listed */
 export function noteDeletedPrefix(access: Access, prefix: string, seen: string): void {
   // The record stays for ever, so a client that may only delete must not fill the memory with them.
-  if (!access.replica.host.memory.isMemoryFull())
-    recordOf(access, hashOfPrefix(prefix)).set([seen, access.gate.allows(MARKED_COPIES)]);
+  if (!access.replica.host.memory.isMemoryFull()) recordOf(access, hashOfPrefix(prefix)).set([seen, true]);
 }
 
 /** Whether the deletion of one of the key's prefixes has seen this write. */

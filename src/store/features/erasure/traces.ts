@@ -136,7 +136,7 @@ export class Traces {
     if (remains.some(isInUse) || isLive(reservedKey(RESERVED.sums, key))) return 'held';
     const tombstone = remains.find((cell) => rights.deleted.isTombstone(cell));
     if (tombstone === undefined) return 'going';
-    if (!rights.deleted.replace(tombstone)) return 'held';
+    rights.deleted.replace(tombstone);
     this.#hasCounters = true;
     return 'going';
   }

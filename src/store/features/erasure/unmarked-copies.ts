@@ -3,7 +3,6 @@
  * include the deleted ones, and nothing in the key shows that. Two kinds of copies leave no marks: all those of
  * release 0.9, and plain imports outside deleted prefixes, which share one register instead.
  */
-import { MARKED_COPIES } from '../../../base/protocol-version.js';
 import { Register } from '../../data-types/handles/register.js';
 import { RESERVED, reservedKey } from '../../replica/reserved-names.js';
 import type { Access } from '../../writes/access.js';
@@ -17,7 +16,6 @@ export function noteUnmarkedCopy(access: Access): void {
 export function mayHaveUnmarkedCopy(backup: Access, marksCopies: boolean, store: Access, key: string): boolean {
   const known = recordOf(backup).values();
   const stamps = recordOf(store).values();
-  if (!store.gate.allows(MARKED_COPIES)) return true;
   return !(marksCopies && stamps.every((stamp) => known.includes(stamp))) && !areCopiesMarkedUnder(store, key);
 }
 

@@ -1,7 +1,4 @@
-/**
- * The position of a reader of a prefix, as a text that it carries from node to node. The text has the shape of a cursor
- * of release 0.4, so that each release answers the other's with a reset.
- */
+/** The position of a reader of a prefix, as a text that it carries from node to node. */
 import { fromBase64url, toBase64url } from '../../../base/base64url.js';
 import { Reader, Writer } from '../../../base/bytes.js';
 import { MerganserError } from '../../../base/error.js';
@@ -25,7 +22,6 @@ export interface FeedCursor {
   readonly liveness: number;
 }
 
-const SHAPE = /^\w+\.\d{1,15}(?:\.[\w-]*)?$/;
 const START = 'v.2.';
 const MAX_POSITIONS = 8;
 
@@ -46,9 +42,9 @@ export function writeCursor(prefix: string, cursor: FeedCursor): string {
 /** Undefined if the reader must begin again. Errors: BAD_CURSOR. */
 export function readCursor(prefix: string, text: string): FeedCursor | undefined {
   // A cursor of a cluster with partitions has several parts.
-  if (text === '' || text.includes('~') || (SHAPE.test(text) && !text.startsWith(START))) return undefined;
+  if (text === '' || text.includes('~')) return undefined;
   try {
-    const r = new Reader((SHAPE.test(text) && fromBase64url(text.slice(START.length))) || new Uint8Array());
+    const r = new Reader((text.startsWith(START) && fromBase64url(text.slice(START.length))) || new Uint8Array());
     const [prefixHash, time, liveness] = [r.uint(), r.uint(), r.uint()];
     const complete = toBase64url(r.bytes(r.left));
     const seen = toBase64url(r.bytes(r.left)) || complete;

@@ -5,7 +5,7 @@ import { MAX_MERGED_GROUPS } from '../../../base/limits.js';
 import type { Input } from './figures/aggregate.js';
 import { type Amount, AmountSum, rounded, toFixedPoint } from './figures/amounts.js';
 import { type Group, GroupSums, precedes } from './group-sums.js';
-import type { Body, PartialTotals } from './tally.js';
+import type { Body, PartialBody } from './tally.js';
 import type { GroupKey, Totals } from './totals-request.js';
 
 export type PartialGroup = readonly [key: GroupKey, sum: string];
@@ -67,7 +67,7 @@ export class Ranking implements Body<Group | null> {
     return { count: this.#count, sum: this.#sum.value, top: topOf(this.#groups, top) };
   }
 
-  partial(top: number): PartialTotals {
+  partial(top: number): PartialBody {
     // A key is in one partition, but a group that is small in each can be the largest of all.
     const needsAll = this.#sharesGroups && top > 0;
     if (needsAll && this.#groups.size > MAX_MERGED_GROUPS)

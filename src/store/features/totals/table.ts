@@ -5,7 +5,7 @@ import type { Aggregate, Input } from './figures/aggregate.js';
 import { newAggregate } from './figures/aggregates.js';
 import { compareKeys } from './group-sums.js';
 import type { CheckedFigure } from './shape.js';
-import type { Body, PartialTotals } from './tally.js';
+import type { Body, PartialBody } from './tally.js';
 import type { GroupKey, TotalsRow, TotalsTable } from './totals-request.js';
 
 export type PartialRow = readonly [key: GroupKey[], count: number, states: readonly unknown[]];
@@ -84,7 +84,7 @@ export class Table implements Body<Row> {
     return { count: this.#all.count, values: this.#valuesOf(this.#all), rows };
   }
 
-  partial(): PartialTotals {
+  partial(): PartialBody {
     const rows = this.#inOrder();
     const partialOf = (row: Row): PartialRow =>
       (row.partial ??= [row.key, row.count, row.aggregates.map((one) => one.state())]);

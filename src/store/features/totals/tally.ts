@@ -18,12 +18,15 @@ export interface PartialExtras {
 
 /**
  * The totals of one partition, with exact decimals. It is a list, so that subscribers get only its changed rows. The
- * `state` of a ranking is its sum. Release 0.5 sends no extras, and ignores them.
+ * `state` of a ranking is its sum.
  */
 export type PartialTotals = readonly [
-  head: readonly [count: number, state: unknown, extras?: PartialExtras],
+  head: readonly [count: number, state: unknown, extras: PartialExtras],
   ...rows: unknown[],
 ];
+
+/** What a body adds to them. */
+export type PartialBody = readonly [head: readonly [count: number, state: unknown], ...rows: unknown[]];
 
 export interface Body<Group = unknown> {
   /** Approximate memory. */
@@ -35,7 +38,7 @@ export interface Body<Group = unknown> {
   readonly groups?: number | undefined;
   result(top: number): TotalsResult;
   /** Errors: VALUE_TOO_LARGE. */
-  partial(top: number): PartialTotals;
+  partial(top: number): PartialBody;
 }
 
 const NOTES_BYTES = 500;
@@ -84,8 +87,6 @@ export class Tally {
 
   partial(top: number, period: Span | undefined): PartialTotals {
     const [[count, state], ...rows] = this.#body.partial(top);
-    // Refuses contradictions here too, because clients of release 0.5 ignore the notes.
-    this.notes.summary(count);
     const { findings } = this.notes;
     const known = { ...(findings && { findings }), ...(this.#body.groups !== undefined && { hasAllGroups: true }) };
     return [

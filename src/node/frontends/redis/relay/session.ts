@@ -26,8 +26,6 @@ export interface Session extends Pick<
   readonly localAddress: string;
   readonly subscriptions: readonly (readonly [SubscriptionKind, string])[];
   readonly isMonitor: boolean;
-  /** A primary of 0.9 sends INFO and the like back to the home only with this flag. */
-  readonly answersAboutItself: true;
   readonly watched: readonly string[];
   /** The requests since MULTI, in Base64. */
   readonly queue: string | undefined;
@@ -45,7 +43,6 @@ export function encodeSession({ client, server }: Context): Buffer {
     localAddress: connection.localAddress,
     subscriptions: KINDS.flatMap((kind) => Array.from(client.subscriptions[kind], (name) => [kind, name] as const)),
     isMonitor: server.monitors.has(client),
-    answersAboutItself: true,
     watched: [...client.watched.keys()],
     queue: queue && Buffer.concat(queue.map((request) => encodeRequest(request.all()))).toString('base64'),
   };

@@ -1,11 +1,10 @@
 /**
  * The hashes under which release 0.9 knows a write with an id. They are looked up, because stored receipts have them.
- * They are also claimed for as long as a node of that release can execute the same write.
+ * They are also claimed while such a receipt can still arrive, as from the disk of a member that has skipped a release.
  *
  * That release names a write by its *identity*, the id with the keys. Over HTTP it adds the operations (claims.ts).
  */
 import { MerganserError } from '../../../../base/error.js';
-import { SIGNATURES } from '../../../../base/protocol-version.js';
 import type { Access } from '../../../writes/access.js';
 import { hashOfParts, hashOfWrite } from '../../../writes/id-hash.js';
 import type { WriteOperation } from '../../../writes/write-operations.js';
@@ -27,12 +26,11 @@ export class FormerNames {
   }
 
   /**
-   * Whether a new receipt must claim them. That ends once all members are upgraded, and all their earlier receipts have
-   * arrived. A stored receipt without them proves the same, also after a restart.
+   * Whether a new receipt must claim them. That ends once the earlier receipts of all members have arrived.
+   * A stored receipt without them proves the same, also after a restart.
    */
   areClaimed(): boolean {
-    const { gate, frontier, replica } = this.#access;
-    if (!gate.tryUse(SIGNATURES)) return true;
+    const { frontier, replica } = this.#access;
     this.#hasEnded ||=
       this.#records.hasBareSignature ||
       (frontier.awaited('ids').length === 0 && replica.cluster.hasWritesOfEarlierRuns());

@@ -14,7 +14,7 @@ import { hashOf } from '../../../writes/id-hash.js';
 import type { Once } from '../duplicates/once.js';
 import type { IdRecord, RecordQueue, Records } from '../duplicates/records.js';
 import { NO_CONTENT } from '../duplicates/write-name.js';
-import { actorNamed, nameOfActor } from '../repairs/executions.js';
+import { actorNamed } from '../repairs/executions.js';
 import type { StaleVersions } from '../repairs/stale-versions.js';
 import type { TakeBack } from './take-back.js';
 import type { Takes } from './takes.js';
@@ -72,7 +72,6 @@ export class Corrections {
 
   #tryToCorrect(record: IdRecord, now: number): boolean {
     const { access, records, stale, once } = this.#parts;
-    if (this.awaitsUpgrade(record)) return false;
     const refusedAt = this.#refusedAt.get(record) ?? now;
     const leavesDebt = now - refusedAt >= PATIENCE_MS && record.queue.kind !== 'debt';
     const correct = (): void =>
@@ -98,6 +97,7 @@ export class Corrections {
     const { access, records, takeBack } = this.#parts;
     assert(['receipt', 'repetition', 'debt'].includes(record.queue.kind), 'only effects are taken back');
     const [effects, writer] = records.contentOf<[Effect[], unknown]>(record);
+    // Release 0.10 has stored such debts, of sketches, during its upgrade.
     const hasWriter = record.queue.kind === 'debt' && typeof writer === 'string';
     const actor = hasWriter ? actorNamed(access.replica, writer) : record.actor;
     // A replica that does not know the writer has nothing of it.
@@ -105,19 +105,7 @@ export class Corrections {
     const ofBounded = effects.filter(([kind]) => kind === EffectKind.bounded);
     if (leavesDebt && ofBounded.length > 0) records.write('debt', '', ofBounded);
     else for (const effect of ofBounded.toReversed()) takeBack.reverse(effect, actor);
-    const waiting: Effect[] = [];
-    for (const effect of effects.filter(([kind]) => kind !== EffectKind.bounded))
-      if (takeBack.mustWait(effect)) waiting.push(effect);
-      else takeBack.reverse(effect, actor);
-    if (waiting.length > 0) records.write('debt', '', waiting, nameOfActor(access.replica, actor));
-  }
-
-  /** Whether the record is a debt that cannot be paid before all members are upgraded. */
-  awaitsUpgrade(record: IdRecord): boolean {
-    const { records, takeBack } = this.#parts;
-    return (
-      record.queue.kind === 'debt' && records.contentOf<[Effect[]]>(record)[0].some((one) => takeBack.mustWait(one))
-    );
+    for (const effect of effects.filter(([kind]) => kind !== EffectKind.bounded)) takeBack.reverse(effect, actor);
   }
 
   #subtractSurplus(take: IdRecord): void {

@@ -1,6 +1,6 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { describe, expect, it, vi } from 'vitest';
-import { Deflation } from '../../../../src/node/cluster/peers/deflate.js';
+import { Zstandard } from '../../../../src/node/cluster/peers/zstandard.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { engineOf } from '../../../../src/store/engine.js';
 
@@ -8,37 +8,36 @@ const text = new TextEncoder().encode('{"agent":"Müller","state":"free"}'.repea
 
 describe('compression', () => {
   it('can be reversed', () => {
-    const deflation = new Deflation(true);
-    const packed = deflation.packer()(text)!;
+    const zstandard = new Zstandard(true);
+    const packed = zstandard.packer()(text)!;
     expect(packed.length).toBeLessThan(text.length / 5);
-    expect(deflation.unpack(packed, text.length)).toEqual(Buffer.from(text));
+    expect(zstandard.unpack(packed, text.length)).toEqual(Buffer.from(text));
   });
 
-  it('with the best algorithm of this Node.js is reversible at any length, and refuses bombs and damage', () => {
-    const { hasZstd } = new Deflation(true);
-    const unpack = (packed, length) => Buffer.from(new Deflation(true).unpack(packed, length, hasZstd));
-    const pack = (message) => new Deflation(true).packer(hasZstd)(message);
+  it('is reversible at any length, and refuses bombs and damage', () => {
+    const unpack = (packed, length) => Buffer.from(new Zstandard(true).unpack(packed, length));
+    const pack = (message) => new Zstandard(true).packer()(message);
     const noise = createHash('shake256', { outputLength: 2 << 20 }).digest('hex');
     for (const length of [...Array.from({ length: 600 }, (_, i) => 512 + i), 64 << 10, 128 << 10, 4 << 20]) {
       const message = Buffer.from(noise.slice(0, length));
       expect(unpack(pack(message), length).equals(message)).toBe(true);
     }
     const packed = pack(text);
-    expect(Buffer.from(packed).readUInt32LE() === 0xfd2fb528).toBe(hasZstd);
+    expect(Buffer.from(packed).readUInt32LE()).toBe(0xfd2fb528);
     expect(() => unpack(pack(new Uint8Array(4 << 20)), 1000)).toThrow('longer than the announced');
     for (const damaged of [packed.subarray(0, -4), new Uint8Array(20).fill(0xff)])
       expect(() => unpack(damaged, text.length)).toThrow('a compressed message');
   });
 
   it('skips short messages, and those that do not become smaller', () => {
-    const pack = new Deflation(true).packer();
+    const pack = new Zstandard(true).packer();
     expect(pack(text.subarray(0, 500))).toBeUndefined();
     expect(pack(randomBytes(2000))).toBeUndefined();
     expect(pack(text)).toBeDefined();
   });
 
   it('pauses after it had no effect, and then tries again', () => {
-    const pack = new Deflation(true).packer();
+    const pack = new Zstandard(true).packer();
     for (let i = 0; i < 8; i++) pack(randomBytes(2000));
     let skipped = 0;
     while (pack(text) === undefined) skipped++;
@@ -47,7 +46,7 @@ describe('compression', () => {
   });
 
   it('uses no more than its share of a turn', async () => {
-    const pack = new Deflation(true).packer();
+    const pack = new Zstandard(true).packer();
     const large = new Uint8Array(1_200_000);
     expect([1, 2, 3, 4, 5].map(() => pack(large) === undefined)).toEqual([false, false, false, true, true]);
     await new Promise((resolve) => setImmediate(resolve));

@@ -1,8 +1,7 @@
 /**
- * Compresses messages between regions (codecs.ts): each message by itself, in the turn in which it is sent.
+ * Compresses messages between regions: each message by itself, in the turn in which it is sent.
  *
- * Deflate shrinks large frames four to seven times. Higher levels take twice the time and save a tenth more, and brotli
- * is no better. Compression runs synchronously: a message of 32 kB takes 0.1 ms, which is no noticeable pause. The
+ * Compression runs synchronously: a message of 32 kB takes 0.1 ms, which is no noticeable pause. The
  * thread pool would slow small messages down up to twelvefold and large ones twofold, and change their order. Below 512
  * bytes, a compression stream costs more than it saves: about 20 µs for 70 bytes.
  *
@@ -12,11 +11,14 @@
  * Compressed or random values do not get smaller: if the last `SAMPLES` messages of a link saved less than a tenth, the
  * next `SKIP_COUNT` ones are sent uncompressed.
  */
+import zlib from 'node:zlib';
 import { setImmediate } from '../../runtime/real-time.js';
 import { MerganserError } from '../../../base/error.js';
 import type { Compression, Packer } from '../../../sync/wire/compressed-message.js';
-import { DEFLATE, ZSTANDARD } from './codecs.js';
 
+const COMPRESSING = { [zlib.constants.ZSTD_c_compressionLevel]: 1 };
+/** The decoder allocates the window that a message names. Level 1 needs 2^19 bytes. */
+const DECOMPRESSING = { [zlib.constants.ZSTD_d_windowLogMax]: 22 };
 /** Shorter messages are sent uncompressed. */
 const MIN_MESSAGE_BYTES = 512;
 /** The budget of all links together for one turn of the event loop. */
@@ -32,8 +34,7 @@ const SKIP_COUNT = 256;
 const MIN_CHUNK = 64;
 const MAX_CHUNK = 8 << 10;
 
-export class Deflation implements Compression {
-  readonly hasZstd: boolean = true;
+export class Zstandard implements Compression {
   readonly #compressesOutgoing: boolean;
   /** The number of bytes that were compressed in this turn. */
   #spentBytes = 0;
@@ -44,26 +45,29 @@ export class Deflation implements Compression {
   }
 
   /** Returns the compressor for one link. It returns undefined for a message that is to be sent uncompressed. */
-  packer(isZstd = false): Packer {
-    const codec = isZstd ? ZSTANDARD : DEFLATE;
+  packer(): Packer {
     const savings = new Savings();
     return (message) => {
       if (!this.#compressesOutgoing || message.length < MIN_MESSAGE_BYTES) return undefined;
       if (savings.consumeSkip() || !this.#trySpend(message.length)) return undefined;
       const chunkSize = Math.max(MIN_CHUNK, Math.min(Math.ceil(message.length / 8), MAX_CHUNK));
-      const deflated = codec.compress(message, chunkSize);
-      savings.add(message.length, deflated.length);
-      return deflated.length < message.length * (1 - MIN_SAVING) ? deflated : undefined;
+      const packed = zlib.zstdCompressSync(message, { chunkSize, params: COMPRESSING });
+      savings.add(message.length, packed.length);
+      return packed.length < message.length * (1 - MIN_SAVING) ? packed : undefined;
     };
   }
 
   /** Decompresses a message. Errors: MALFORMED_MESSAGE. @param length the announced length of the result */
-  unpack(packed: Uint8Array, length: number, isZstd = false): Uint8Array {
+  unpack(packed: Uint8Array, length: number): Uint8Array {
     let message: Uint8Array;
     try {
       // One more byte than the message has, so that zlib notices the end without a second buffer.
       const chunkSize = Math.max(MIN_CHUNK, Math.min(length + 1, MAX_CHUNK));
-      message = (isZstd ? ZSTANDARD : DEFLATE).decompress(packed, chunkSize, Math.max(1, length));
+      message = zlib.zstdDecompressSync(packed, {
+        chunkSize,
+        maxOutputLength: Math.max(1, length),
+        params: DECOMPRESSING,
+      });
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       const reason = code === 'ERR_BUFFER_TOO_LARGE' ? `it is longer than the announced ${length} bytes` : code;
@@ -98,10 +102,10 @@ class Savings {
     return true;
   }
 
-  add(plainBytes: number, deflatedBytes: number): void {
+  add(plainBytes: number, packedBytes: number): void {
     this.#samples++;
     this.#plainBytes += plainBytes;
-    this.#packedBytes += Math.min(deflatedBytes, plainBytes);
+    this.#packedBytes += Math.min(packedBytes, plainBytes);
     if (this.#samples < SAMPLES) return;
     if (this.#packedBytes > this.#plainBytes * (1 - MIN_SAVING)) this.#skipsLeft = SKIP_COUNT;
     this.#samples = this.#plainBytes = this.#packedBytes = 0;
