@@ -63,6 +63,12 @@ const rules: readonly Rule[] = [
     sample: ['src/store/off.ts', '/** Off. */\n// oxlint-disable-next-line no-restricted-globals\n'],
   },
   {
+    message: 'use only the public interface of ws, whose private fields change in patch releases',
+    where: /^src\/.*\.ts$/,
+    broken: (_path, text) => /\b_(receiver|sender|socket)\b/.test(text),
+    sample: ['src/node/runtime/private-apis/ws.ts', '/** Peeks. */\nconst { _receiver } = socket;\n'],
+  },
+  {
     message: 'keep private APIs of libraries in src/node/runtime/private-apis, or for Yjs in src/store/data-types/yjs',
     where: /^src\/(?!node\/runtime\/private-apis\/|store\/data-types\/yjs\/|node\/frontends\/redis\/scripts\/).*\.ts$/,
     broken: (_path, text) => /[\w)?]\._[a-z]/.test(text),

@@ -151,7 +151,6 @@ export class WebSocket extends EventEmitter implements AnySocket {
   readonly CLOSED = CLOSED;
   readonly tcp: TcpSocket;
   readonly bufferedAmount = 0;
-  readonly _receiver = { _messageLength: 0, _bufferedBytes: 0 };
   readyState = CONNECTING;
   binaryType = 'nodebuffer';
   autoPong = true;

@@ -114,6 +114,7 @@ export function substitutesOf(simulated: Simulated, globals: object): Record<str
       timedFs: () => timed,
       closeOpened: () => undefined,
     } satisfies typeof timedFs,
+    'node/runtime/websocket/paced-socket.js': { PacedSocket: Dialling },
     'node/storage/folder-lock.js': {
       LOCK_NAME,
       FolderLock: { take: async (): Promise<Public<FolderLock>> => ({ release: async () => undefined }) },

@@ -34,13 +34,9 @@ import type { Hosts } from '../http/hosts.js';
 import type { Origins } from '../http/origins.js';
 import type { RefusalLog } from '../http/refusal-log.js';
 import { refuse } from '../http/refuse-connection.js';
-import {
-  emitUnderFakeTimers,
-  freePiecesOnClose,
-  limitPieces,
-  LongMessagePace,
-  receiveInFragments,
-} from '../runtime/private-apis/ws.js';
+import { PacedSocket } from '../runtime/websocket/paced-socket.js';
+import { withShortFrames } from '../runtime/websocket/short-frames.js';
+import { limitUnfinishedMessages, LongMessagePace } from '../runtime/websocket/unfinished-message.js';
 
 export interface WebSocketHandlers {
   readonly access: AccessControl;
@@ -86,6 +82,7 @@ export class WebSocketEndpoints {
   readonly #peerServer = new WebSocketServer({
     ...SERVER_OPTIONS,
     ...PEER_SOCKET,
+    WebSocket: PacedSocket,
     maxPayload: 2 * MAX_PEER_MESSAGE_BYTES,
   });
   /**
@@ -95,8 +92,7 @@ export class WebSocketEndpoints {
   readonly #editorServer = new WebSocketServer({
     ...SERVER_OPTIONS,
     maxPayload: MAX_EDITOR_MESSAGE_BYTES,
-    // message-pace.ts decides how many messages are processed in one turn of the event loop.
-    allowSynchronousEvents: false,
+    WebSocket: PacedSocket,
     // An editor offers its access token as a subprotocol (`editorToken`), which must not be chosen and sent back.
     handleProtocols: (offered) => [...offered].find((name) => !isToken(name)) ?? false,
   });
@@ -147,19 +143,16 @@ export class WebSocketEndpoints {
     // Browsers hide the reason for a refused upgrade from the page. The sockets of clients and editors are therefore
     // opened, and closed with the reason.
     if (path === '/client')
-      completeUpgrade(this.#clientServer, request, head, (client) => {
-        this.#longMessagePace.add(client, request.socket);
+      this.#clientServer.handleUpgrade(request, request.socket, head, (client) => {
+        limitUnfinishedMessages(client, request.socket, this.#longMessagePace);
         handlers.client(client, refusal, request.socket);
       });
     else if (key !== undefined) {
       const token = editorToken(request);
       const upgrade = (): void =>
-        completeUpgrade(this.#editorServer, request, head, (editor) => {
-          // Deliver a long message as a list of fragments, because joining them at once would block the node.
-          receiveInFragments(editor, request.socket);
-          this.#longMessagePace.add(editor, request.socket);
-          handlers.doc(editor, refusal ?? (key === '' ? onlyYWebsocket() : undefined), request.socket, key, token);
-        });
+        this.#openEditorSocket(request, head, (editor) =>
+          handlers.doc(editor, refusal ?? (key === '' ? onlyYWebsocket() : undefined), request.socket, key, token),
+        );
       const preparing = refusal === undefined ? handlers.access.prepare(token) : undefined;
       if (preparing === undefined) upgrade();
       else preparing.then(upgrade).catch(() => socket.destroy());
@@ -170,6 +163,16 @@ export class WebSocketEndpoints {
       const message = `no WebSocket endpoint at ${path}; clients connect to /client, Yjs providers to /doc/KEY`;
       refuse(socket, 404, 'NOT_FOUND', message);
     }
+  }
+
+  #openEditorSocket(request: IncomingMessage, head: Buffer, opened: (editor: WebSocket) => void): void {
+    const stream = withShortFrames(request.socket, head, MAX_EDITOR_MESSAGE_BYTES);
+    this.#editorServer.handleUpgrade(request, stream, Buffer.alloc(0), (editor) => {
+      // Deliver a long message as a list of fragments, because joining them at once would block the node.
+      editor.binaryType = 'fragments';
+      limitUnfinishedMessages(editor, stream, this.#longMessagePace);
+      opened(editor);
+    });
   }
 
   /** Admits or refuses another node, in the steps that the header lists. */
@@ -190,7 +193,8 @@ export class WebSocketEndpoints {
     }
     /** Opens the WebSocket and counts its memory. This does not admit the peer yet. */
     const openPeerSocket = (opened: (peer: WebSocket) => void): void =>
-      completeUpgrade(this.#peerServer, request, head, (peer) => {
+      this.#peerServer.handleUpgrade(request, request.socket, head, (peer) => {
+        limitUnfinishedMessages(peer, request.socket);
         handlers.peerConnected(peer, request.socket);
         opened(peer);
       });
@@ -232,23 +236,6 @@ export class WebSocketEndpoints {
     this.#rules.refusals.note(new MerganserError(code, reason));
     refuse(socket, CERTIFICATE_STATUS, code, reason, [`${CERTIFICATE_HEADER}: ${fault}`]);
   }
-}
-
-/** Completes the handshake of a WebSocket. */
-function completeUpgrade(
-  server: WebSocketServer,
-  request: IncomingMessage,
-  head: Buffer,
-  opened: (socket: WebSocket) => void,
-): void {
-  server.handleUpgrade(request, request.socket, head, (socket) => {
-    // Protect the memory: terminate a socket that sends a message in very many tiny pieces, and free an unfinished
-    // message when the socket closes.
-    limitPieces(socket, request.socket);
-    freePiecesOnClose(socket);
-    emitUnderFakeTimers(socket, request.socket);
-    opened(socket);
-  });
 }
 
 /**

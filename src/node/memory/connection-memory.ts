@@ -17,7 +17,7 @@ import type { WebSocket } from 'ws';
 import { MerganserError } from '../../base/error.js';
 import type { Steps } from '../../base/steps.js';
 import { formatBytes } from '../../base/units.js';
-import { dropLongMessage } from '../runtime/private-apis/ws.js';
+import { dropLongMessage } from '../runtime/websocket/unfinished-message.js';
 import type { NodeLog } from '../runtime/log.js';
 import type { ConnectionLimit } from './budgets.js';
 import { ReadPace } from './read-pace.js';
@@ -362,8 +362,7 @@ export class ConnectionMemory {
       release: (reason) => {
         remove();
         consumer.release(reason);
-        // Free a half-received long message now, instead of when the socket has closed.
-        dropLongMessage(socket, tcp);
+        dropLongMessage(socket);
       },
     };
     const remove = this.add(counted);

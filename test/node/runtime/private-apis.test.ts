@@ -1,10 +1,9 @@
-/** Fails when Node.js, ws or Yjs changes a private API on which Merganser relies. */
+/** Fails when Node.js or Yjs changes a private API on which Merganser relies. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { connect, createServer as createTcpServer } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { describe, expect, it, vi } from 'vitest';
-import { WebSocket, WebSocketServer } from 'ws';
 import * as Y from 'yjs';
 import { DirectSocket } from '../../../src/node/runtime/private-apis/node/direct-socket.js';
 import {
@@ -73,38 +72,6 @@ describe('Node.js', () => {
   });
 });
 
-it('ws shows an unfinished message in its receiver', async () => {
-  const server = new WebSocketServer({ port: 0, host: '127.0.0.1', allowSynchronousEvents: false });
-  await once(server, 'listening');
-  const client = new WebSocket(`ws://127.0.0.1:${server.address().port}`);
-  atTheEnd(() => {
-    client.terminate();
-    server.close();
-  });
-  const [[{ _receiver: receiver }], [response]] = await Promise.all([
-    once(server, 'connection'),
-    once(client, 'upgrade'),
-  ]);
-  client.send('abc', { fin: false });
-  // A masked continuation of five bytes, of which two arrive.
-  response.socket.write(Uint8Array.of(0x80, 0x85, 1, 2, 3, 4, 8, 9));
-  await expect.poll(() => receiver._bufferedBytes).toBe(2);
-  expect(receiver).toMatchObject({
-    _messageLength: 3,
-    _payloadLength: 5,
-    _opcode: 1,
-    _fragmented: 1,
-    _allowSynchronousEvents: false,
-    writableNeedDrain: false,
-  });
-  expect([...receiver._fragments, receiver._mask, ...receiver._buffers].map((bytes) => [...bytes])).toEqual([
-    [97, 98, 99],
-    [1, 2, 3, 4],
-    [8, 9],
-  ]);
-  expect([...receiver.consume(2)]).toEqual([8, 9]);
-});
-
 it('Yjs shows the items of a type, and the pending work of a transaction', () => {
   const doc = new Y.Doc();
   const text = doc.getMap('root').set('text', new Y.Text('abcd'));
@@ -116,4 +83,37 @@ it('Yjs shows the items of a type, and the pending work of a transaction', () =>
     expect(transaction._mergeStructs.map(({ content }) => content.str)).toEqual(['cd']);
   });
   expect(text._searchMarker).toHaveLength(1);
+});
+
+it('Yjs follows what a node writes into its private fields', () => {
+  const doc = new Y.Doc();
+  const [map, text, list] = [doc.getMap('map'), doc.getText('text'), doc.getArray('list')];
+  map.set('a', 1);
+  text.insert(0, 'abc');
+  [map._map, text._start] = [new Map(), null];
+  text._searchMarker.splice(0);
+  expect([map.toJSON(), text.toJSON()]).toEqual([{}, '']);
+
+  // An entry that an error has left keeps later transactions from completing.
+  const updated = vi.fn();
+  doc.on('update', updated);
+  doc._transactionCleanups = [new Y.Transaction(doc, null, true)];
+  list.push([1]);
+  expect(updated).not.toHaveBeenCalled();
+  doc._transactionCleanups = [];
+  list.push([2, 3]);
+  expect(updated).toHaveBeenCalledOnce();
+
+  // It merges the parts of a split item again only if they are listed.
+  const other = new Y.Doc();
+  other.getText().insert(0, 'abcd');
+  const items = () => other.store.clients.get(other.clientID).length;
+  const split = (transaction) => Y.getItemCleanStart(transaction, Y.createID(other.clientID, 2));
+  other.transact((transaction) => {
+    split(transaction);
+    transaction._mergeStructs.length = 0;
+  });
+  expect(items()).toBe(2);
+  other.transact((transaction) => transaction._mergeStructs.push(split(transaction)));
+  expect(items()).toBe(1);
 });

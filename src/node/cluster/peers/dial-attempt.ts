@@ -13,8 +13,8 @@
  */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import { WebSocket } from 'ws';
-import { emitUnderFakeTimers } from '../../runtime/private-apis/ws.js';
+import type { WebSocket } from 'ws';
+import { PacedSocket } from '../../runtime/websocket/paced-socket.js';
 import type { ErrorCode, MerganserError } from '../../../base/error.js';
 import { CERTIFICATE_STATUS, handshakeFailure, NO_TLS } from '../../../base/handshake-failure.js';
 import { MAX_PEER_MESSAGE_BYTES } from '../../../base/limits.js';
@@ -70,10 +70,7 @@ export class DialAttempt {
     const socket = this.#openSocket(credentials?.peerTls);
     this.#socket = socket;
     socket.on('error', (error) => this.#noteError(error, credentials));
-    socket.once('upgrade', (response: IncomingMessage) => {
-      this.#checkCredentials(response, credentials);
-      socket.once('open', () => emitUnderFakeTimers(socket, response.socket));
-    });
+    socket.once('upgrade', (response: IncomingMessage) => this.#checkCredentials(response, credentials));
     socket.once('open', () => {
       this.#wasOpen = true;
       target.isSilent = false;
@@ -98,7 +95,7 @@ export class DialAttempt {
     // If the address has belonged to a member, announce that in a header and through ALPN. The ALPN list is sent in
     // plain text, so it reaches the other node even if the TLS handshake fails.
     const tlsOptions = isMember ? { ...tls, ALPNProtocols: MEMBER_PROTOCOLS } : tls;
-    return new WebSocket(actualUrl, {
+    return new PacedSocket(actualUrl, {
       ...PEER_SOCKET,
       ...DIAL_OPTIONS,
       ...(actualUrl.startsWith('wss:') ? tlsOptions : {}),

@@ -1,7 +1,5 @@
 /** The options of WebSockets between nodes, for both sides. */
 export const PEER_SOCKET = {
-  /** message-pace.ts decides how many messages are processed in one turn of the event loop. */
-  allowSynchronousEvents: false,
   /**
    * How long a peer may take to answer a close, in milliseconds. The node dials again only after the connection is
    * closed; the default of 30 seconds would delay that if the peer is gone.

@@ -14,7 +14,7 @@
 import { WebSocket } from 'ws';
 import { MAX_STAGED_FRAME_BYTES } from '../../../base/limits.js';
 import type { NodeLog } from '../../runtime/log.js';
-import { MessagePace } from '../../runtime/message-pace.js';
+import { MessagePace } from '../../runtime/websocket/message-pace.js';
 import { socketError } from '../../runtime/socket-error.js';
 import type { Timers } from '../../runtime/timers.js';
 import type { DialCredentials } from './dial-attempt.js';

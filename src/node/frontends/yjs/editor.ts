@@ -27,7 +27,11 @@ const MAX_MEASURING_MS = 5000;
 /** The number of calls of `pause` that are ignored during a measurement, so that the pong can still be read. */
 const MAX_IGNORED_PAUSES = 16;
 
+export type EditorId = WeakRef<Editor>;
+
 export class Editor {
+  /** Stands for the editor after its socket has closed, and so lets an unfinished message be freed with the socket. */
+  readonly id: EditorId = new WeakRef(this);
   readonly socket: WebSocket;
   readonly #tcp: TcpConnection;
   readonly #onWritable: () => void;

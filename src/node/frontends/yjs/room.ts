@@ -36,12 +36,12 @@ import type { Doc, NewUpdate } from '../../../store/api/handles.js';
 import type { TurnQueue } from '../../runtime/turn-queue.js';
 import type { Timers } from '../../runtime/timers.js';
 import { closeToFreeMemory, type TcpConnection } from '../../memory/connection-memory.js';
-import type { MessagePace } from '../../runtime/message-pace.js';
+import type { MessagePace } from '../../runtime/websocket/message-pace.js';
 import { TaskQueue } from '../../runtime/task-queue.js';
 import { RoomAwareness } from './awareness.js';
 import { isOfHocuspocus } from './hocuspocus.js';
 import { onlyYWebsocket } from '../../http/doc-address.js';
-import { Editor } from './editor.js';
+import { Editor, type EditorId } from './editor.js';
 import {
   AWARENESS,
   NO_STATES,
@@ -125,7 +125,7 @@ export class Room {
   /** The state vector of each editor's unanswered STEP_1. */
   readonly #stateRequests = new Map<Editor, Uint8Array>();
   /** The *lost* editors: their connection broke, and they may return. Each value cancels the editor's grace timer. */
-  readonly #lostEditors = new Map<Editor, () => void>();
+  readonly #lostEditors = new Map<EditorId, () => void>();
   /** Runs the work on the doc, one task at a time. */
   readonly #tasks: TaskQueue;
   /** A separate queue for sending long answers. If they waited behind `#tasks`, many could pile up in memory. */
@@ -158,8 +158,11 @@ export class Room {
       store,
       key,
       timers,
-      isConnected: (editor) => this.#editors.has(editor as Editor),
-      send: (editor, states) => sendStates(editor as Editor, states),
+      isConnected: (id) => this.#connected(id) !== undefined,
+      send: (id, states) => {
+        const editor = this.#connected(id);
+        if (editor !== undefined) sendStates(editor, states);
+      },
       broadcast: (states, except) => this.#broadcastStates(states, except),
     });
     this.#stopFollowing = () => {
@@ -237,7 +240,7 @@ export class Room {
       editor.send(...syncMessage(STEP_1, yield* this.#doc.stateVectorInSteps()));
     });
     return () =>
-      editor.usedBytes + (this.#stateRequests.get(editor)?.length ?? 0) + this.#awareness.publishedBytes(editor);
+      editor.usedBytes + (this.#stateRequests.get(editor)?.length ?? 0) + this.#awareness.publishedBytes(editor.id);
   }
 
   /**
@@ -312,15 +315,16 @@ export class Room {
     this.#stateRequests.delete(editor);
     const { timers, graceMs, guard, isStopping } = this.#options;
     const mayReturn = (code === BROKEN || code === TRY_AGAIN) && !isStopping() && !this.#isReleased;
-    if (!mayReturn) return this.#forget(editor);
+    const { id } = editor;
+    if (!mayReturn) return this.#forget(id);
     this.#lostEditors.set(
-      editor,
-      timers.after(graceMs, () => guard(() => this.#forget(editor))),
+      id,
+      timers.after(graceMs, () => guard(() => this.#forget(id))),
     );
   }
 
   /** Removes the awareness states of a disconnected editor, and ends the room after its last editor. */
-  #forget(editor: Editor): void {
+  #forget(editor: EditorId): void {
     this.#lostEditors.delete(editor);
     this.#awareness.leave(editor);
     this.#endIfEmpty();
@@ -366,7 +370,8 @@ export class Room {
       // Before `#greet`, the editor knows no states of other users. So all states in
       // this message are its own.
       const isFirst = !editor.isGreeted;
-      if (!editor.isViewer) yield* this.#awareness.receiveInSteps(editor, decoding.readVarUint8Array(decoder), isFirst);
+      if (!editor.isViewer)
+        yield* this.#awareness.receiveInSteps(editor.id, decoding.readVarUint8Array(decoder), isFirst);
       this.#greet(editor);
     } else if (kind === QUERY_AWARENESS) sendStates(editor, this.#awareness.encodeAll());
     else throw new MerganserError('MALFORMED_MESSAGE', `unknown kind of message ${kind}`);
@@ -458,8 +463,13 @@ export class Room {
     for (const [client, clock] of update.starts()) missed.set(client, Math.min(clock, missed.get(client) ?? clock));
   }
 
+  #connected(id: object): Editor | undefined {
+    const editor = (id as EditorId).deref();
+    return editor !== undefined && this.#editors.has(editor) ? editor : undefined;
+  }
+
   #broadcastStates(states: Uint8Array, except: object | undefined): void {
     const message = statesMessage(states);
-    for (const editor of this.#editors) if (editor !== except && editor.isGreeted) editor.send(...message);
+    for (const editor of this.#editors) if (editor.id !== except && editor.isGreeted) editor.send(...message);
   }
 }

@@ -9,7 +9,7 @@ import { truncate } from '../../../base/text.js';
 import type { MerganserError } from '../../../base/error.js';
 import type { Identity } from '../../access/access-control.js';
 import { noteCredentialsEnd } from '../../access/strangers.js';
-import { MessagePace } from '../../runtime/message-pace.js';
+import { MessagePace } from '../../runtime/websocket/message-pace.js';
 import { logSocketError } from '../../runtime/socket-error.js';
 import { Room, TRY_AGAIN } from './room.js';
 import type { Service } from '../../service/service.js';

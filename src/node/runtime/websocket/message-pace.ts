@@ -14,14 +14,12 @@
  * Example: an application keeps its embedded node busy for 20 ms per turn, and a peer sends 5 ms of work meanwhile. The
  * node processes 2 ms of it, and the rest in the next turn, in which it may take 20 ms.
  *
- * The socket must have been opened with `allowSynchronousEvents: false`. The library ws then holds back each message
- * until the next turn, stops reading meanwhile, and reports the close after the last message. This file lifts that
- * option while the socket has time left.
+ * The socket must be a `PacedSocket`, which holds back the messages beyond its share.
  */
 import type { RawData, WebSocket } from 'ws';
-import { performance, setImmediate } from './real-time.js';
-import { foregroundNow } from './work-clock.js';
-import { emitSynchronously } from './private-apis/ws.js';
+import { performance, setImmediate } from '../real-time.js';
+import { foregroundNow } from '../work-clock.js';
+import type { PacedSocket } from './paced-socket.js';
 
 /** Milliseconds per turn: the usual share of a socket, and the most for all sockets together. */
 const USUAL_MS = 2;
@@ -31,7 +29,7 @@ const MIN_MESSAGE_MS = 0.01;
 
 export class MessagePace {
   /** The time that each socket has used in this turn, and the sum. */
-  readonly #usedMs = new Map<WebSocket, number>();
+  readonly #usedMs = new Map<PacedSocket, number>();
   #totalMs = 0;
   /** The time that each socket may use in this turn. */
   #shareMs = USUAL_MS;
@@ -45,7 +43,8 @@ export class MessagePace {
   }
 
   /** Calls `receive` with each message. If `receive` pauses the socket, the next message waits for a later turn. */
-  listen(socket: WebSocket, receive: (data: RawData) => void): void {
+  listen(paced: WebSocket, receive: (data: RawData) => void): void {
+    const socket = paced as PacedSocket;
     socket.on('message', (data) => {
       const start = performance.now();
       if (this.#usedMs.size === 0) {
@@ -61,17 +60,17 @@ export class MessagePace {
       this.#usedMs.set(socket, usedBefore + ms);
       this.#totalMs += ms;
       const hasTimeLeft = usedBefore + ms < this.#shareMs && this.#totalMs < this.#maxMs;
-      emitSynchronously(socket, hasTimeLeft && !socket.isPaused);
+      socket.mayContinue = hasTimeLeft && !socket.isPausedByOwner;
     });
     // The time for pings and pongs is not measured, so each of them ends the socket's share of this turn.
-    for (const event of ['ping', 'pong']) socket.on(event, () => emitSynchronously(socket, false));
+    for (const event of ['ping', 'pong']) socket.on(event, () => (socket.mayContinue = false));
   }
 
-  /** Computes the share for the next turn, and resets the counters. Runs before ws emits the messages it held back. */
+  /** Computes the share for the next turn, and resets the counters. Runs before the sockets emit what they have held back. */
   #endTurn(): void {
     let busySockets = 0;
     for (const [socket, ms] of this.#usedMs) {
-      emitSynchronously(socket, false);
+      socket.mayContinue = false;
       if (ms >= this.#shareMs) busySockets++;
     }
     const otherWorkMs = foregroundNow() - this.#beganAt - this.#totalMs;

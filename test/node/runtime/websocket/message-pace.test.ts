@@ -2,11 +2,12 @@ import { once } from 'node:events';
 import type { AddressInfo, Socket } from 'node:net';
 import { describe, expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
-import { MessagePace } from '../../../src/node/runtime/message-pace.js';
-import { Doc } from '../../../src/store/data-types/handles/doc.js';
-import { aNode, atTheEnd, urlOf } from '../nodes.js';
-import { TimedLoop } from '../timed-loop.js';
-import { anEditor, textOf, until } from '../frontends/yjs/editors.js';
+import { MessagePace } from '../../../../src/node/runtime/websocket/message-pace.js';
+import { PacedSocket } from '../../../../src/node/runtime/websocket/paced-socket.js';
+import { Doc } from '../../../../src/store/data-types/handles/doc.js';
+import { aNode, atTheEnd, urlOf } from '../../nodes.js';
+import { TimedLoop } from '../../timed-loop.js';
+import { anEditor, textOf, until } from '../../frontends/yjs/editors.js';
 
 const MESSAGES = 200;
 
@@ -33,7 +34,7 @@ async function countsPerTurn(
   send = sendMessages,
   pace = new MessagePace(),
 ): Promise<number[][]> {
-  const server = new WebSocketServer({ port: 0, host: '127.0.0.1', allowSynchronousEvents: false });
+  const server = new WebSocketServer({ port: 0, host: '127.0.0.1', WebSocket: PacedSocket });
   atTheEnd(() => server.close());
   await once(server, 'listening');
   const loop = new TimedLoop(otherWorkMs);
