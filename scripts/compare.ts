@@ -1,7 +1,8 @@
 /** Runs the same seeded programs on two builds, and fails on each difference that is not intended. */
 import { availableParallelism } from 'node:os';
 import { INTENDED_DIFFERENCES } from '../test/release/intended-differences.js';
-import { compareSeeds, storyOf } from './compare/campaign.js';
+import { inWorkers, reportOf } from './compare/campaign.js';
+import { programOf } from './compare/programs.js';
 import { optionsOf } from './options.js';
 import { PREVIOUS } from './previous.js';
 
@@ -28,24 +29,24 @@ if (![count, first, workers].every((number) => Number.isSafeInteger(number) && n
   process.exit(2);
 }
 
-const seeds = Array.from({ length: count }, (_, i) => first + i);
-const order = { previous: options.previous, present: options.present, seeds, table: INTENDED_DIFFERENCES };
+const programs = Array.from({ length: count }, (_, i) => programOf(first + i));
+const order = { previous: options.previous, present: options.present, programs };
 const uses = INTENDED_DIFFERENCES.map(() => 0);
 const began = performance.now();
 let [done, failed] = [0, 0];
 const summary = (): string => `${done} programs, ${failed} failed, ${Math.round((performance.now() - began) / 1000)} s`;
 
-await compareSeeds(order, workers, (seed, { failure, rows }) => {
+await inWorkers('judge', order, workers, ({ failure, rows }, index) => {
   done++;
   for (const row of rows) uses[row]!++;
   if (failure !== undefined) {
     failed++;
-    console.log(`${storyOf(seed, failure, order)}\n`);
+    console.log(`${reportOf(first + index, failure, order)}\n`);
   }
   if (done % 250 === 0 && done < count) console.error(summary());
   return options.all || failure === undefined;
 });
 for (const [i, { issue, corrects }] of INTENDED_DIFFERENCES.entries())
-  console.log(`intended in ${uses[i]} programs (${issue}): ${corrects}`);
+  console.log(`intended ${uses[i]} times (${issue}): ${corrects}`);
 console.log(summary());
 process.exitCode = failed === 0 ? 0 : 1;

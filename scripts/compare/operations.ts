@@ -7,6 +7,8 @@
  *   $key, $folder   the step's key, such as `a.map`, and its beginning
  *   $who, $region   a client, and a region. `$elsewhere` is usually not the client's
  *   $options        the options of a write that may set an expiry. `$once` has none for that, and `$debit` more
+ *   $unique         declares a unique index. A transaction cannot, and uses the index if the collection has it
+ *   $if             the condition that the key is as the client has last seen it with `look`
  *   $own, $write    in a transaction: a form of `sdk` with the same key, and with any. `$whole` are its options
  *
  * Each step is at an even second, and each ttl is an odd number of seconds. So no write meets an expiry within
@@ -21,6 +23,8 @@ export interface Kind {
   readonly sdk: readonly string[];
   /** Calls that no transaction can make. */
   readonly alone?: readonly string[];
+  /** Calls that only one of several callers may win. */
+  readonly contested?: readonly string[];
   readonly redis?: readonly string[];
   readonly http?: readonly string[];
   /** Reads all of a key of this type. */
@@ -31,6 +35,7 @@ export const FOLDERS = ['a', 'b', 'c', 'tmp'];
 export const DEFAULT_TTL = { 'tmp.': 75_000 };
 export const LIMITS = { min: 0, initial: 100 };
 export const WINDOW = { bucket: '1m', keep: '1d' } as const;
+export const UNIQUE = { unique: ['email'] };
 export const START = Date.UTC(2030, 0, 1);
 
 export const CHOICES: Readonly<Record<string, readonly string[]>> = {
@@ -43,6 +48,7 @@ export const CHOICES: Readonly<Record<string, readonly string[]>> = {
   seconds: ['5', '5', '15', '45', '601', '7201'],
   time: ['START + <61|121|901>_000'],
   amount: ['10', '30', '80', '80'],
+  row: ['1', '1', '2', '3'],
   id: ['i', 'j', 'k'],
   expiry: ["ttl: '$seconds_s'", "ttl: '$seconds_s'", "ttl: '$seconds_s'", 'expireAt: $time', 'ttl: Infinity'],
   query: ['', '', '?ttl=$seconds_000'],
@@ -64,9 +70,13 @@ async function readMap(db: Database, key: string): Promise<unknown> {
 export const KINDS: Readonly<Record<string, Kind>> = {
   counter: {
     sdk: ["counter('$key').increment($n$options)", "counter('$key').<reset|delete>($once)"],
-    alone: ["counter('$key').take()"],
+    contested: ["counter('$key').take(<||{ local: true }>)"],
     redis: ['INCRBY $key $n'],
-    http: ['POST /v1/counters/$key$query {"increment":$n}', 'DELETE /v1/counters/$key'],
+    http: [
+      'POST /v1/counters/$key$query {"increment":$n}',
+      'DELETE /v1/counters/$key',
+      'POST /v1/counters/$key {"take":true}',
+    ],
     read: (db, key) => db.counter(key).value(),
   },
   gauge: {
@@ -176,7 +186,7 @@ export const KINDS: Readonly<Record<string, Kind>> = {
     sdk: ["list('$key').<append|prepend>($v$options)", "list('$key').clear($once)"],
     redis: ['<LPUSH|RPUSH> $key $word', '<LPOP $key|RPOP $key|LTRIM $key 0 1|LREM $key 0 $word>'],
     http: ['POST /v1/lists/$key$query {"append":$v}'],
-    read: async (db, key) => (await db.list(key).values()).map(({ value }) => value),
+    read: (db, key) => db.list(key).values(),
   },
   stream: {
     sdk: ["stream('$key').append($doc$options)", "stream('$key').<trim(1|clear(>$once)"],
@@ -195,6 +205,33 @@ export const KINDS: Readonly<Record<string, Kind>> = {
     alone: ["collection('$folder.calls', { indexes: ['state'], ttl: 45_000 }).set('1', $doc$once)"],
     http: ['PUT /v1/collections/$folder.calls/1$query $doc', 'PATCH /v1/collections/$folder.calls/1 $doc'],
   },
+  users: {
+    name: 'users:1',
+    sdk: [
+      "collection('$folder.users'$unique).set('$row', { email: '$m' }$options)",
+      "collection('$folder.users'$unique).update('$row', { <email|email|name>: '$m' }$once)",
+      "collection('$folder.users'$unique).delete('$row'$once)",
+    ],
+    alone: ["collection('$folder.users'$unique).findUnique({ email: '$m' })"],
+    contested: ["collection('$folder.users'$unique).set('$who', { email: '<x|z|z>' }$once)"],
+    http: ['PUT /v1/collections/$folder.users/$row$query {"email":"$m"}'],
+  },
+  jobs: {
+    name: 'jobs:1',
+    sdk: [
+      "collection('$folder.jobs').set('$row', { state: 'new', at: $p }$options)",
+      "collection('$folder.jobs').update('$row', { state: '<new|up>' }$once)",
+      "collection('$folder.jobs').delete('$row'$once)",
+    ],
+    contested: [
+      "collection('$folder.jobs').take({ state: 'new', order: 'at' }<|, { durable: 1 }>)",
+      "collection('$folder.jobs').take({ state: 'new', order: 'at' }, { set: { state: 'up', agent: '$who' } })",
+    ],
+    http: [
+      'PUT /v1/collections/$folder.jobs/$row$query {"state":"new","at":$p}',
+      'POST /v1/collections/$folder.jobs?take&state=new&order=at',
+    ],
+  },
 };
 
 /** For keys of any type. */
@@ -210,12 +247,27 @@ export const TRANSACTIONS = [
   'transaction((tx) => { tx.$own; tx.$write; tx.$write; }$whole)',
 ];
 
-/** The functions of world.ts that are no writes. */
+export const LOOK = "look($who, '$key')";
+
+export const CONDITIONS = [
+  'transaction((tx) => { tx.$own; }$if)',
+  'transaction((tx) => { tx.$own; tx.$write; }$if)',
+  'transaction((tx) => { tx.$write; }$if)',
+];
+
+/** The functions of world.ts that have no answer. */
 export const EVENTS = {
   cut: ["cut('$region')", "cut('$region')", "cut('$region', '$region')"],
   heal: ['heal()'],
   kill: ["kill('$region')"],
+  loseDisk: ["loseDisk('$region')"],
+  reboot: ['reboot()'],
   restart: ['restart()'],
   failover: ["failOver($who, '$elsewhere')"],
   idle: ['outlastGracePeriod()'],
 };
+
+export function isEvent(code: string): boolean {
+  const name = code.slice(0, code.indexOf('(') + 1);
+  return name === 'loseAnswers(' || Object.values(EVENTS).some(([form]) => form!.startsWith(name));
+}

@@ -6,7 +6,7 @@
  */
 import { hashText } from '../../src/base/hash.js';
 import { Random } from '../../src/testing/random.js';
-import { ANY_KIND, CHOICES, EVENTS, FOLDERS, KINDS, TRANSACTIONS } from './operations.js';
+import { ANY_KIND, CHOICES, CONDITIONS, EVENTS, FOLDERS, KINDS, LOOK, TRANSACTIONS } from './operations.js';
 
 export interface Step {
   readonly id: number;
@@ -15,12 +15,14 @@ export interface Step {
   readonly code: string;
   /** Otherwise the next step follows before any other region has heard of this one. */
   readonly isAwaited: boolean;
-  /** The forms of its writes. An event has none. */
+  /** The forms of its calls. An event has none. */
   readonly forms: readonly string[];
 }
 
 export interface Program {
   readonly regions: readonly string[];
+  /** Whether each node has a data folder, from which it restarts. */
+  readonly hasDisks: boolean;
   readonly steps: readonly Step[];
   /** The date at which the data is read. */
   readonly end: number;
@@ -37,6 +39,7 @@ export const CLIENTS = ['ann', 'bob', 'eve'];
 const STEPS = { min: 30, max: 100 };
 export const STEP_SECONDS = 2;
 const PAUSE_SECONDS = [6, 6, 20, 60, 700];
+const CONTESTED = Object.keys(KINDS).filter((kind) => KINDS[kind]!.contested !== undefined);
 const RECENT_KEYS = 3;
 /** In one of this many programs, different writes share an id of one letter. In the others, an id names one call. */
 const PROGRAMS_PER_REUSE = 10;
@@ -50,9 +53,13 @@ const WEIGHTS = {
   burst: 3,
   again: 4,
   lostAnswer: 2,
+  condition: 2,
+  race: 3,
   cut: 12,
   heal: 9,
-  kill: 1,
+  kill: 3,
+  loseDisk: 1,
+  reboot: 1,
   restart: 6,
   failover: 7,
   time: 4,
@@ -71,6 +78,7 @@ export function linesOf({ steps }: Program): string[] {
 class Author {
   readonly #random: Random;
   readonly #regions: readonly string[];
+  readonly #hasDisks: boolean;
   readonly #sorts: readonly Sort[];
   readonly #kinds: readonly string[];
   readonly #percent: { readonly expiry: number; readonly id: number; readonly unawaited: number };
@@ -89,11 +97,22 @@ class Author {
     this.#random = random;
     this.#reusesIds = reusesIds;
     this.#regions = REGIONS.slice(0, random.pick([2, 2, 3]));
+    this.#hasDisks = random.chance(60);
     this.#sorts = (Object.keys(WEIGHTS) as Sort[]).flatMap((sort) =>
       Array<Sort>(WEIGHTS[sort] * random.pick([1, 1, 1, 2, 3])).fill(sort),
     );
     // Most applications use the types at the end, so these are favourites more often.
-    const favourites = [...Object.keys(KINDS), 'register', 'map', 'collection', 'counter', 'bounded', 'bounded'];
+    const favourites = [
+      ...Object.keys(KINDS),
+      'register',
+      'map',
+      'collection',
+      'counter',
+      'bounded',
+      'bounded',
+      'users',
+      'jobs',
+    ];
     this.#kinds = [...Object.keys(KINDS), ...[1, 2].flatMap(() => Array<string>(12).fill(random.pick(favourites)))];
     this.#percent = {
       expiry: random.pick([20, 40, 50]),
@@ -108,7 +127,12 @@ class Author {
       if (this.#random.chance(60)) this.#client = this.#anyClient();
       this.#addSteps(this.#random.pick(this.#sorts));
     }
-    return { regions: this.#regions, steps: this.#steps.slice(0, length), end: this.#second + STEP_SECONDS };
+    return {
+      regions: this.#regions,
+      hasDisks: this.#hasDisks,
+      steps: this.#steps.slice(0, length),
+      end: this.#second + STEP_SECONDS,
+    };
   }
 
   #addSteps(sort: Sort): void {
@@ -121,6 +145,8 @@ class Author {
       this.#addSteps('sdk');
     } else if (sort in EVENTS) this.#addEvent(sort as keyof typeof EVENTS);
     else if (sort === 'time') this.#second += random.pick(PAUSE_SECONDS);
+    else if (sort === 'race') this.#addRace();
+    else if (sort === 'condition') this.#add(this.#conditional(this.#key()), isAwaited);
     else if (sort === 'again') {
       // As when a queue delivers an event twice.
       const { code, forms } = this.#steps.at(-random.between(1, 6)) ?? { code: '', forms: [] };
@@ -140,12 +166,43 @@ class Author {
     } else this.#add(this.#call(sort, this.#key()), isAwaited);
   }
 
+  /** All clients want the same thing. Unless they contend at once, a fault may fall between two of them. */
+  #addRace(): void {
+    const random = this.#random;
+    const key = random.chance(40) ? { folder: 'a', kind: random.pick(CONTESTED) } : this.#key();
+    const isContested = CONTESTED.includes(key.kind) && random.chance(75);
+    // Without a majority, nobody wins.
+    if (random.chance(60)) for (const event of ['heal', 'restart'] as const) this.#addEvent(event);
+    const first = random.below(this.#regions.length);
+    const clients = this.#regions.map((_, i, { length }) => CLIENTS[(first + i) % length]!);
+    for (const client of isContested ? clients.slice(1) : clients) {
+      this.#client = client;
+      if (isContested) this.#add(`${client}.${this.#draw(KINDS[key.kind]!.sdk.slice(0, 1), key)}`, true);
+      else this.#add(this.#draw([LOOK], key), true);
+    }
+    const isAtOnce = random.chance(50);
+    for (const client of clients) {
+      this.#client = client;
+      if (!isAtOnce && random.chance(30)) this.#addEvent(random.pick(['cut', 'heal', 'kill', 'restart', 'reboot']));
+      const code = isContested ? `${client}.${this.#draw(KINDS[key.kind]!.contested!, key)}` : this.#conditional(key);
+      this.#add(code, !isAtOnce || client === clients.at(-1));
+    }
+  }
+
+  #conditional(key: Key): string {
+    const { http } = KINDS[key.kind]!;
+    if (http === undefined || this.#random.chance(75)) return `${this.#client}.${this.#draw(CONDITIONS, key)}`;
+    const region = this.#random.pick(this.#regions);
+    return `http('${region}', '${this.#draw(http.slice(0, 1), key)}'${this.#fill('$if', key)})`;
+  }
+
   #addEvent(event: keyof typeof EVENTS): void {
     const fault = { heal: 'cut', restart: 'kill' }[event as string];
     if (fault !== undefined && !this.#faults.delete(fault)) return;
     if (event === 'cut' && this.#faults.has(event) && (this.#regions.length === 2 || this.#random.chance(70))) return;
     if (event === 'idle' && this.#random.chance(70)) return;
-    this.#faults.add(event);
+    if ((event === 'loseDisk' || event === 'reboot') && !this.#hasDisks) return;
+    this.#faults.add(event === 'loseDisk' ? 'kill' : event);
     this.#add(this.#fill(this.#random.pick(EVENTS[event])).replace(/('\w+'), \1/, '$1'), true);
   }
 
@@ -190,19 +247,27 @@ class Author {
       const all = commands.length + once.length > 1 ? ['MULTI', ...once, ...commands, 'EXEC'] : commands;
       return `redis('${random.pick(this.#regions)}', '${all.join('; ')}')`;
     }
-    if (sort !== 'http') return `${this.#client}.${this.#write(['sdk', 'alone'], key)}`;
+    if (sort !== 'http') return `${this.#client}.${this.#write(['sdk', 'alone', 'contested'], key)}`;
     const id = random.chance(this.#percent.id) ? this.#fill(", { id: '$id' }") : '';
     return `http('${random.pick(this.#regions)}', '${this.#write(['http'], key)}'${id})`;
   }
 
-  #write(lists: readonly ('sdk' | 'alone' | 'redis' | 'http')[], key: Key, isInTransaction = false): string {
+  #write(
+    lists: readonly ('sdk' | 'alone' | 'contested' | 'redis' | 'http')[],
+    key: Key,
+    isInTransaction = false,
+  ): string {
     const random = this.#random;
     // Sometimes a key meets the methods of another type.
     const kind = KINDS[random.chance(2) ? random.pick(this.#kinds) : key.kind]!;
     const own = lists.flatMap((list) => kind[list] ?? []);
     const forms = own.length === 0 || random.chance(22) ? lists.flatMap((list) => ANY_KIND[list] ?? []) : own;
+    return this.#draw(forms, key, isInTransaction);
+  }
+
+  #draw(forms: readonly string[], key: Key, isInTransaction = false): string {
     // The first form of a list is its usual write.
-    const form = random.chance(35) ? forms[0]! : random.pick(forms);
+    const form = this.#random.chance(35) ? forms[0]! : this.#random.pick(forms);
     this.#forms.push(form);
     return this.#fill(form, key, isInTransaction);
   }
@@ -226,6 +291,8 @@ class Author {
       once: () => options(once()),
       debit: () => options([...sometimes(this.#percent.expiry / 4, '$expiry'), ...once(), ...rights()]),
       whole: () => options([...once(), ...rights()]),
+      unique: () => (isInTransaction ? '' : ', UNIQUE'),
+      if: () => `, { if: seen(${this.#client}, '${parts['key']!()}') }`,
       own: () => this.#write(['sdk'], key!, true),
       write: () =>
         this.#write(['sdk'], random.chance(50) ? this.#key() : { folder: 'a', kind: random.pick(this.#kinds) }, true),

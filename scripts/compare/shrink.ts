@@ -6,7 +6,7 @@ const PARTS =
   /\b(?:ttl|expireAt|id|durable|timeoutMs|failFast): [^,}]+,? ?|tx\.[^;]+; |\?ttl=\d+|(?<=; )[A-Z][^;']+; /g;
 
 /** Few differences need these, and it takes one run to remove them all. */
-const GROUPS = [/^(kill|restart|outlast)/, /^(failOver|loseAnswers)/, /^heal/];
+const GROUPS = [/^(kill|loseDisk|reboot|restart|outlast)/, /^(failOver|loseAnswers)/, /^heal/];
 
 /** In the result, each step and each such part is needed. @param hint a word in the steps that probably matter */
 export async function shrink(
@@ -15,8 +15,8 @@ export async function shrink(
   differs: (program: Program) => Promise<boolean>,
 ): Promise<Program> {
   let best = program;
-  const attempt = async (steps: readonly Step[], regions = best.regions): Promise<boolean> => {
-    const next = { ...best, regions, steps };
+  const attempt = async (steps: readonly Step[], changes: Partial<Program> = {}): Promise<boolean> => {
+    const next = { ...best, ...changes, steps };
     const isBetter = await differs(next);
     if (isBetter) best = next;
     return isBetter;
@@ -39,7 +39,9 @@ export async function shrink(
         }
     const third = new RegExp(`'${REGIONS[2]}'|\\b${CLIENTS[2]}\\b`);
     if (best.regions.length > 2 && !best.steps.some(({ code }) => third.test(code)))
-      await attempt(best.steps, REGIONS.slice(0, 2));
+      await attempt(best.steps, { regions: REGIONS.slice(0, 2) });
+    if (best.hasDisks && !best.steps.some(({ code }) => code === 'reboot()'))
+      await attempt(best.steps, { hasDisks: false });
   }
   return best;
 }

@@ -1,18 +1,26 @@
 /**
  * Compares the outcomes of a program on two builds, and decides whether their differences are intended.
  *
- * Each difference shrinks by itself, and a row must match what is left. Behind an intended difference another one could
- * hide, at the same key. So the program then runs again without the write that has caused it, until none is left.
+ * Each difference shrinks by itself, to a story with the very same two results. So shrinking cannot turn a fault into an
+ * intended difference. A row must then compute the present result from that story, and it explains no other result.
  */
 import type { IntendedDifference } from '../../test/release/intended-differences.js';
-import { linesOf, type Program, STEP_SECONDS } from './programs.js';
-import { ABSENT, type Outcome, run } from './run.js';
+import type { Program } from './programs.js';
+import { ABSENT, type Outcome } from './run.js';
 import { shrink } from './shrink.js';
-import type { Build } from './world.js';
+import { storyFrom } from './stories.js';
+import { REFUSED } from './world.js';
+
+export type Runner = (program: Program) => Promise<Outcome>;
+
+export interface Sides {
+  readonly previous: Runner;
+  readonly present: Runner;
+  readonly table: readonly IntendedDifference[];
+}
 
 export interface Difference {
-  readonly what: IntendedDifference['what'] | 'fault';
-  /** Such as `the value of a.map`. */
+  /** One of an outcome, or `the run`. */
   readonly subject: string;
   readonly before: string;
   readonly now: string;
@@ -26,116 +34,76 @@ export interface Failure {
 
 export interface Verdict {
   readonly failure: Failure | undefined;
-  /** The indexes of the rows that were needed. */
+  /** The index of a row, for each result that it has explained. */
   readonly rows: readonly number[];
-  /** The forms of the writes that the present build has accepted. */
+  /** The forms of the calls that the present build has accepted. */
   readonly accepted: readonly string[];
 }
 
-export async function judge(
-  builds: readonly [previous: Build, present: Build],
-  whole: Program,
-  table: readonly IntendedDifference[],
-): Promise<Verdict> {
-  const known = new Map<string, readonly [Outcome, Outcome]>();
-  const outcomesOf = async (program: Program): Promise<readonly [Outcome, Outcome]> => {
-    const name = JSON.stringify(program);
-    if (!known.has(name)) known.set(name, [await run(builds[0], program), await run(builds[1], program)]);
-    return known.get(name)!;
-  };
-  const compare = async (program: Program): Promise<Difference[]> => differencesOf(...(await outcomesOf(program)));
-  /** The shortest beginning of the program that ends differently, since later writes often overwrite a difference. */
-  const differing = async (program: Program): Promise<Program> => {
-    const [before, now] = await outcomesOf(program);
-    for (const [length, data] of now.stages) {
-      const steps = program.steps.slice(0, length);
-      const beginning = { ...program, steps, end: steps.at(-1)!.second + STEP_SECONDS };
-      if (data !== before.stages.get(length) && (await compare(beginning)).length > 0) return beginning;
-    }
-    return program;
-  };
-  const [, { refusals }] = await outcomesOf(whole);
-  const accepted = whole.steps.flatMap(({ id, forms }) => (refusals.has(id) ? [] : forms));
-  const rows = new Set<number>();
-  for (let program = whole; ;) {
-    const gained = intendedAnswers(program, await outcomesOf(program), table);
-    if (gained.size > 0) {
-      for (const row of gained.values()) rows.add(row);
-      program = { ...program, steps: program.steps.filter(({ id }) => !gained.has(id)) };
-      continue;
-    }
-    const part = await differing(program);
-    const differences = await compare(part);
-    if (differences.length === 0) return { failure: undefined, rows: [...rows], accepted };
-    const causes = new Set<number>();
-    for (const { subject } of differences) {
-      // A shorter program must not differ merely because it has gained an intended refusal.
-      const find = async (one: Program): Promise<Difference | undefined> =>
-        one !== part && intendedAnswers(one, await outcomesOf(one), table).size > 0
-          ? undefined
-          : (await compare(one)).find((other) => other.subject === subject);
-      const step = part.steps.find(({ id }) => subject === `step ${id}`);
-      const key = (step === undefined ? / of ([^:]+)/.exec(subject) : /'\w+(\.\w+)/.exec(step.code))?.[1] ?? '';
-      const shrunk = await shrink(part, key, async (one) => (await find(one)) !== undefined);
-      const failure = { program: shrunk, difference: (await find(shrunk))! };
-      const row = table.findIndex((one) => matches(one, failure));
-      const cause = shrunk.steps.findLast(({ forms }) => forms.length > 0);
-      if (row < 0 || cause === undefined) return { failure, rows: [...rows], accepted };
-      rows.add(row);
-      causes.add(cause.id);
-      // The data is compared once neither build has that write.
-      if (failure.difference.what === 'refusal') break;
-    }
-    program = { ...program, steps: program.steps.filter(({ id }) => !causes.has(id)) };
+const RUN = 'the run';
+
+export async function judge(sides: Sides, whole: Program): Promise<Verdict> {
+  const { results } = await sides.present(whole);
+  const accepted = whole.steps.flatMap(({ id, forms }) => (results.get(`step ${id}`)?.includes(REFUSED) ? [] : forms));
+  const rows: number[] = [];
+  const explained = new Set<string>();
+  const refusals = new Map<string, string>();
+  for (;;) {
+    const difference = (await compare(sides, whole, refusals)).find((one) => !explained.has(nameOf(one)));
+    if (difference === undefined) return { failure: undefined, rows, accepted };
+    const { subject, before, now } = difference;
+    const call = whole.steps.find(({ id }) => subject === `step ${id}`)?.code ?? subject;
+    const program = await shrink(whole, /\w(\.[a-z]+)\b(?!\()/.exec(call)?.[1] ?? '', async (part) =>
+      (await compare(sides, part, refusals)).some(
+        (one) => one.subject === subject && nameOf(one) === nameOf(difference),
+      ),
+    );
+    const question = {
+      story: storyFrom(program),
+      subject: program.steps.find(({ id }) => subject === `step ${id}`)?.code ?? withoutStage(subject),
+      before,
+    };
+    const row = subject === RUN ? -1 : sides.table.findIndex(({ intended }) => intended(question) === now);
+    if (row < 0) return { failure: { program, difference }, rows, accepted };
+    rows.push(row);
+    if (now.startsWith(REFUSED) && !now.includes('may be done')) refusals.set(subject, now);
+    else explained.add(nameOf(difference));
   }
 }
 
-/** By step, the rows for writes that only one build accepts, and that are their own story. Such a step need not shrink. */
-function intendedAnswers(
-  program: Program,
-  [before, now]: readonly [Outcome, Outcome],
-  table: readonly IntendedDifference[],
-): Map<number, number> {
-  const rows = new Map<number, number>();
-  for (const step of now.fault === undefined ? program.steps : []) {
-    const [code, is] = [before.refusals.get(step.id), now.refusals.get(step.id)];
-    // A durable write that times out was executed.
-    const was = code === 'TIMEOUT' && is !== undefined && is !== code ? undefined : code;
-    if ((was === undefined) === (is === undefined)) continue;
-    const what = is === undefined ? 'acceptance' : 'refusal';
-    const difference = { what, subject: `step ${step.id}`, before: was ?? 'accepted', now: is ?? 'accepted' } as const;
-    const story = { program: { ...program, steps: [step] }, difference };
-    const row = table.findIndex((one) => matches(one, story));
-    if (row >= 0) rows.set(step.id, row);
-  }
-  return rows;
+function withoutStage(subject: string): string {
+  return subject.replace(/ after step \d+$/, '');
 }
 
-/** Refusals come first, because they often explain the data. */
-function differencesOf(before: Outcome, now: Outcome): Difference[] {
-  if ((before.fault ?? now.fault) !== undefined)
-    return [{ what: 'fault', subject: 'the run', before: before.fault ?? 'ends', now: now.fault ?? 'ends' }];
-  const differences: Difference[] = [];
-  for (const [id, code] of now.refusals)
-    if (!before.refusals.has(id))
-      differences.push({ what: 'refusal', subject: `step ${id}`, before: 'accepted', now: code });
-  for (const subject of new Set([...before.data.keys(), ...now.data.keys()])) {
-    const [was, is] = [before.data.get(subject) ?? ABSENT, now.data.get(subject) ?? ABSENT];
-    const what = subject.startsWith('the value') ? 'value' : 'expiry';
-    // A missing key is a difference of its value alone.
-    if (was !== is && (what === 'value' || (was !== ABSENT && is !== ABSENT)))
-      differences.push({ what, subject, before: was, now: is });
-  }
-  return differences;
+/** A key that keeps its two results from one reading to the next has one difference. */
+function nameOf({ subject, before, now }: Difference): string {
+  return JSON.stringify([withoutStage(subject), before, now]);
 }
 
-function matches(row: IntendedDifference, { program, difference }: Failure): boolean {
-  const lines = linesOf(program);
-  return (
-    row.what === difference.what &&
-    row.before.test(difference.before) &&
-    row.now.test(difference.now) &&
-    row.needs.every((pattern) => lines.filter((line) => pattern.test(line)).length >= (row.steps ?? 1)) &&
-    !lines.some((line) => row.without?.test(line))
-  );
+/**
+ * @param refusals those that are intended. A refused write must change nothing, so only the present build is sent it.
+ * @returns the differences in the order of time, because an early one often explains the others
+ */
+async function compare(sides: Sides, program: Program, refusals: ReadonlyMap<string, string>): Promise<Difference[]> {
+  const present = await sides.present(program);
+  const isRefused = (subject: string): boolean =>
+    refusals.has(subject) && refusals.get(subject) === present.results.get(subject);
+  const previous = await sides.previous(without(program, (id) => isRefused(`step ${id}`)));
+  if ((previous.fault ?? present.fault) !== undefined)
+    return [{ subject: RUN, before: previous.fault ?? 'ends', now: present.fault ?? 'ends' }];
+  const stepOf = (subject: string): number => Number(/step (\d+)$/.exec(subject)?.[1] ?? Number.MAX_SAFE_INTEGER);
+  return [...new Set([...previous.results.keys(), ...present.results.keys()])]
+    .toSorted((a, b) => stepOf(a) - stepOf(b))
+    .map((subject) => ({
+      subject,
+      before: previous.results.get(subject) ?? ABSENT,
+      now: present.results.get(subject) ?? ABSENT,
+    }))
+    .filter(({ subject, before, now }) => before !== now && !isRefused(subject));
+}
+
+/** These steps do nothing, and the others keep their times. */
+export function without(program: Program, isOmitted: (id: number) => boolean): Program {
+  const steps = program.steps.map((step) => (isOmitted(step.id) ? { ...step, code: 'undefined' } : step));
+  return { ...program, steps };
 }

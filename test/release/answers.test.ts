@@ -92,9 +92,8 @@ it('gives the answers of the previous release, or corrected ones', { timeout: 60
       for (const [i, call] of program.entries()) {
         const [before, now] = await Promise.all(callers.map((make) => make(call)));
         if (before === now || isReorderedCopy(program.slice(0, i), call, before, now)) continue;
-        const corrected = CORRECTED_ANSWERS.find(
-          (one) => one.call.test(call) && (one.before?.test(before) ?? true) && (one.now?.test(now) ?? true),
-        );
+        const question = { earlier: program.slice(0, i), call, before };
+        const corrected = CORRECTED_ANSWERS.find(({ intended }) => intended(question) === now);
         if (corrected === undefined)
           differences.push(`${topic} ${seed}, call ${i}: ${call} gave ${before}, now ${now}`);
         unused.delete(corrected);
