@@ -188,6 +188,7 @@ it('a client ends its call at a node that had the call, and has lost it in a cra
   link.heal();
   await expect.poll(() => empty.store.set('tags').values()).toEqual(['concurrent']);
   await expect.poll(() => [us, empty].map(({ store }) => store.register('call').get())).toEqual([undefined, undefined]);
+  await us.waitFor(empty.store.token(), { timeoutMs: 60_000 });
   expect(us.store.set('tags').values()).toEqual(['concurrent']);
 });
 
@@ -209,6 +210,7 @@ it('a client ends its call at a new node, which restarts before it meets the clu
   await expect.poll(() => second.store.register('clock').get()).toBeUndefined();
   link.heal();
   await expect.poll(() => us.store.register('call').get()).toBeUndefined();
+  await second.waitFor(us.store.token(), { timeoutMs: 60_000 });
   expect(second.store.register('call').get()).toBeUndefined();
 });
 

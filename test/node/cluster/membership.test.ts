@@ -110,7 +110,7 @@ describe('an evicted member', () => {
     expect([done.status, await done.json()]).toMatchObject([200, { node: 'b', state: 'evicted' }]);
     await vi.waitFor(() => expect(ended).toEqual([{ reason: 'evicted', unsynced: 0 }]));
     expect(() => b.store.increment('calls')).toThrow(expect.objectContaining({ code: 'EVICTED' }));
-    expect(b.status().problems).toContainEqual(expect.stringContaining('EVICTED'));
+    await expect.poll(() => b.status().problems).toContainEqual(expect.stringContaining('EVICTED'));
     await b.close();
     const again = await createNode({ region: 'eu', node: 'b', join: [urlOf(a)] });
     atTheEnd(() => again.close());
@@ -194,8 +194,8 @@ describe('a leaving node', () => {
     expect(() => a.store.increment('calls')).toThrow(expect.objectContaining({ code: 'LEAVING' }));
     await db.counter('calls').increment(1);
     await vi.waitFor(() => expect([b, c].map(({ store }) => store.counter('calls').value())).toEqual([6, 6]));
-    expect(b.members()).toContainEqual(expect.objectContaining({ node: 'a', state: 'closed' }));
-    expect(b.status().peers).toMatchObject([{ node: 'c' }]);
+    await expect.poll(() => b.members()).toContainEqual(expect.objectContaining({ node: 'a', state: 'closed' }));
+    await expect.poll(() => b.status().peers).toMatchObject([{ node: 'c' }]);
   });
 
   it('stays and serves if no other member can take its data, unless it is forced', async () => {

@@ -163,6 +163,8 @@ it.each(Object.entries(READS))(
     const reading = read(urlOf(node));
     await vi.waitUntil(() => isWaiting || redisWaits.mock.calls.length > 0);
     await write('new');
+    // A subscription learns of a write only after its answer.
+    await vi.waitUntil(() => node.parts.engine.hasNotifiedKeyWatchers);
     unsent = 0;
     measure.mockRestore();
     expect(/oldold|newnew/.exec(JSON.stringify(await reading))?.[0]).toBe('newnew');
