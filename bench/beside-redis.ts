@@ -141,7 +141,7 @@ function encode(command: string): string {
   return words.reduce((text, word) => `${text}$${word.length}\r\n${word}\r\n`, `*${words.length}\r\n`);
 }
 
-export function residentBytes({ pid }: Server): number {
+export function residentBytes({ pid }: Pick<Server, 'pid'>): number {
   return 1024 * Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
 }
 

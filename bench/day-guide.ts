@@ -9,13 +9,13 @@
  */
 import { DatabaseSync } from 'node:sqlite';
 import assert from 'node:assert/strict';
-import { randomInt, randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { connect, type Database, type Transaction } from '../src/client/index.js';
 import { residentBytes, type Server, waitForReplication } from './beside-redis.js';
 import { cpuMs } from './cpu.js';
 import { quantile } from './figure.js';
+import { aCall, addToStats, type Call, lifeOf, liveCall } from './guide-call.js';
 import { openLoop } from './open-loop.js';
 import { optionOf, scaled } from './options.js';
 
@@ -49,9 +49,6 @@ const FIGURES = {
   revenue: { sum: 'price' },
 };
 
-type Call = Record<'id' | 'account' | 'queue' | 'agent' | 'caller' | 'outcome', string> &
-  Record<'at' | 'wait' | 'talk' | 'price', number>;
-
 export type Program = 'record' | 'live' | 'track';
 
 interface Centre {
@@ -61,37 +58,6 @@ interface Centre {
   /** Opens a board at the second server. */
   show(calls: number): Promise<{ readonly ms: number; readonly close: () => unknown }>;
   close(): unknown;
-}
-
-function aCall(at = Date.now()): Call {
-  return {
-    id: randomUUID(),
-    at,
-    account: `account-${randomInt(5000)}`,
-    queue: `queue-${randomInt(20)}`,
-    agent: `agent-${randomInt(2000)}`,
-    caller: `+1555${randomInt(1e6, 1e7)}`,
-    outcome: randomInt(10) === 0 ? 'abandoned' : 'answered',
-    wait: randomInt(60),
-    talk: randomInt(600),
-    price: randomInt(300) / 100,
-  };
-}
-
-function lifeOf({ agent, outcome, wait, talk, price, ...ring }: Call) {
-  return {
-    tag: `{${ring.account}}`,
-    ring: { ...ring, state: 'ringing' },
-    answer: { state: 'up', agent, outcome, wait },
-    end: { state: 'ended', talk, price },
-  };
-}
-
-/** @param suffix ends the keys */
-function addToStats(tx: Transaction, call: Call, suffix: string): void {
-  tx.counter(`stats/calls${suffix}`).increment();
-  tx.window(`stats/revenue${suffix}`, { scale: 2 }).add(call.price, { at: call.at });
-  tx.log(`stats/latest${suffix}`, { cap: 5 }).append(call);
 }
 
 async function trackCall(db: Database, call: Call, ttl: number): Promise<unknown> {
@@ -123,19 +89,7 @@ async function ours(first: Server, second: Server, token?: string): Promise<Cent
         { id: call.id },
       ),
     track: (call, ttl) => trackCall(db, call, ttl),
-    async live(call, ttl) {
-      const { tag, ring, answer, end } = lifeOf(call);
-      const id = tag + call.id;
-      await db.transaction((tx) => tx.collection('calls').set(id, ring, { ttl }), { id: `${call.id}/ring` });
-      await db.transaction((tx) => tx.collection('calls').update(id, answer), { id: `${call.id}/answer` });
-      await db.transaction(
-        (tx) => {
-          addToStats(tx, call, `/${tag}`);
-          tx.collection('calls').update(id, end);
-        },
-        { id: call.id },
-      );
-    },
+    live: (call, ttl) => liveCall(db, call, ttl),
     async show(calls) {
       const began = performance.now();
       const viewer = await connect(second.url!, credentials);

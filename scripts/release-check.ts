@@ -1,6 +1,7 @@
 /**
- * What must hold before a release, beyond `.ci/run`: all tests at their full extent, the drill, and campaigns with new
- * seeds. Each part is sized for less than 30 minutes on two cores. A failure does not stop the others.
+ * What must hold before a release, beyond `.ci/run`: all tests at their full extent, the drill, the timing beside the
+ * previous release, and campaigns with new seeds.
+ * Each part is sized for less than 30 minutes on two cores. A failure does not stop the others.
  */
 import { spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -28,6 +29,8 @@ const PARTS: Readonly<Record<string, readonly string[]>> = {
   large: [`${FULL} large ${LARGE.filter((start) => start !== REPLAY).join(' ')}`, `${FULL} large ${REPLAY}`],
   previous: ['FULL=1 npm run --silent test:release', `${SIM} --seeds 300 --previous '${PREVIOUS}'`],
   compare: [`npx tsx scripts/compare.ts --all --first ${SEED} --previous '${PREVIOUS}'`],
+  // Run it on a quiet machine.
+  timing: [`npx tsx bench/releases/main.ts --full --previous '${PREVIOUS}'`],
   drill: ['npx tsx scripts/drill.ts'],
   chaos: [
     CHAOS,

@@ -1,23 +1,19 @@
 /**
- * Bounds the work for the README's main write, in counts that do not depend on the machine. A change that raises a bound
- * must be worth that price; one that lowers a count should lower its bound too.
+ * Bounds the work for the README's main write, in counts that do not depend on the machine. A change that lowers a count
+ * should lower its bound too. test/release/cost-bounds.test.ts keeps the bounds from rising.
+ *
+ * They are per phone call: at the node that executes its three transactions, and at its peer. Interpreted code allocates
+ * about twice as much as the optimised code of a server. The bounds include the packing of the receipts after ten
+ * seconds, which falls into the measurement only on a slow machine.
  */
 import { expect, it } from 'vitest';
 import type { Database, Transaction } from '../../src/client/index.js';
 import type { MerganserNode } from '../../src/node/index.js';
 import { aToken, SECRET } from './access/credentials.js';
+import BOUNDS from './cost-bounds.json' with { type: 'json' };
 import { aCountingNode, type Counts } from './counting-node.js';
 import { aClient } from './nodes.js';
 
-/**
- * Per phone call: at the node that executes its three transactions, and at its peer. Interpreted code allocates
- * about twice as much as the optimised code of a server. The bounds include the packing of the receipts after ten
- * seconds, which falls into the measurement only on a slow machine.
- */
-const BOUNDS: Readonly<Record<'writer' | 'peer', Counts>> = {
-  writer: { heapBytes: 210_000, lookups: 13, cells: 2.6, decodings: 3, journalBytes: 1330 },
-  peer: { heapBytes: 100_000, lookups: 4, cells: 2.6, decodings: 0, journalBytes: 1330 },
-};
 const [ACCOUNTS, BATCH, MEASURED] = [20, 200, 600];
 
 /** The transactions of one phone call: it rings, is answered and ends. */
