@@ -4,7 +4,7 @@ import { WebSocket } from 'ws';
 import { connect } from '../../src/client/index.js';
 import { Writer } from '../../src/base/bytes.js';
 import { AnswerWriter, readNodeMessage } from '../../src/protocol/answer.js';
-import { CLIENT_HELLO, RELAY_HELLO } from '../../src/protocol/partitions/frames.js';
+import { CLIENT_HELLO } from '../../src/protocol/partitions/frames.js';
 import { CLIENT_PROTOCOL, encodeHello } from '../../src/protocol/request.js';
 import { aNode, atTheEnd, urlOf } from '../node/nodes.js';
 
@@ -30,13 +30,9 @@ it.each([
   [2, [CLIENT_HELLO]],
 ])('a node with %d partitions refuses an old SDK, and names the remedy', async (partitions, prefix) => {
   const url = urlOf(await aNode({ partitions }));
-  for (const flags of [0, 8])
-    expect(await answerTo(url, flags, ...prefix)).toMatch(/^UNSUPPORTED_VERSION: .*upgrade it to 0\.9/);
-  expect(await answerTo(url, 8 | 16, ...prefix)).toBe('welcome');
-});
-
-it('a node accepts a relay whose hello has no flags', async () => {
-  expect(await answerTo(urlOf(await aNode({ partitions: 2 })), 0, RELAY_HELLO)).toBe('welcome');
+  for (const flags of [0, 8, 8 | 16])
+    expect(await answerTo(url, flags, ...prefix)).toMatch(/^UNSUPPORTED_VERSION: .*upgrade it to 0\.10/);
+  expect(await answerTo(url, 8 | 16 | 32 | 64, ...prefix)).toBe('welcome');
 });
 
 /** Lets all nodes announce this level, or none for 0. */
@@ -56,20 +52,20 @@ function announce(level) {
 
 it.each([
   [0, 1],
-  [3, 1],
-  [3, 2],
+  [4, 1],
+  [4, 2],
 ])('the SDK refuses a node of level %d with %d partitions, and names the remedy', async (level, partitions) => {
   const url = urlOf(await aNode({ partitions }));
   announce(level);
   await expect(connect(url)).rejects.toMatchObject({
     code: 'UNSUPPORTED_VERSION',
-    message: expect.stringContaining('upgrade it to 0.9'),
+    message: expect.stringContaining('upgrade it to 0.10'),
   });
 });
 
-it('the SDK works with a node of level 4', async () => {
+it('the SDK works with a node of level 5', async () => {
   const url = urlOf(await aNode());
-  announce(4);
+  announce(5);
   const db = await connect(url);
   atTheEnd(() => db.close());
   await db.counter('calls').increment(2, { id: 'call-7' });

@@ -59,7 +59,6 @@ describe('the table of methods', () => {
       Op.store.settled,
       Op.store.deletePrefix,
       Op.store.unreceived,
-      Op.store.streamAfter,
       Op.store.changes,
       Op.store.totals,
     ];

@@ -45,7 +45,7 @@ describe('the messages of a client', () => {
     const { handler, calls } = recorder<ClientMessageHandler>();
     const hello = { version: 1, session: 'a-session-of-length', acked: 70_000, ...properties };
     readClientMessage(encodeHello(hello), handler);
-    expect(calls).toEqual([['hello', { ...hello, isOutdated: false, knowsDecisions: true, patchesDocs: true }]]);
+    expect(calls).toEqual([['hello', { ...hello, isOutdated: false }]]);
   });
 
   it('are refused with a code if their version is unknown', () => {

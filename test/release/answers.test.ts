@@ -64,18 +64,6 @@ function inFixedOrder(answer, field) {
   return answer.toSorted((a, b) => rankOf(a) - rankOf(b) || a.id.localeCompare(b.id));
 }
 
-/** The previous release sorts the fields of a hash when it copies it. They now keep their order, as in Redis. */
-function isReorderedCopy(earlier, call, before, now) {
-  if (!/^\["H(?:GETALL|KEYS|VALS)"/.test(call) || !earlier.some((one) => /^\["(?:RENAME|COPY|MOVE)/.test(one)))
-    return false;
-  const itemsOf = (answer) =>
-    answer
-      .match(call.includes('HGETALL') ? /'[^']*', '[^']*'/g : /'[^']*'/g)
-      ?.toSorted()
-      .join();
-  return itemsOf(before) !== undefined && itemsOf(before) === itemsOf(now);
-}
-
 function withoutWording(answer) {
   if (answer instanceof Error) return `error ${answer.message.split(' ')[0]}`;
   if (Array.isArray(answer)) return answer.map(withoutWording);
@@ -91,7 +79,7 @@ it('gives the answers of the previous release, or corrected ones', { timeout: 60
       const program = await randomProgram(topic, seed);
       for (const [i, call] of program.entries()) {
         const [before, now] = await Promise.all(callers.map((make) => make(call)));
-        if (before === now || isReorderedCopy(program.slice(0, i), call, before, now)) continue;
+        if (before === now) continue;
         const question = { earlier: program.slice(0, i), call, before };
         const corrected = CORRECTED_ANSWERS.find(({ intended }) => intended(question) === now);
         if (corrected === undefined)

@@ -1,14 +1,14 @@
 /**
- * A node of the previous release still links with the release before it, which would ignore the receipts of present
- * nodes and count their writes twice. Real nodes of all three releases show that they never share a cluster.
+ * A node of the previous release still links with the release before it, which would misread the writes of present
+ * nodes. Only the SDK of the previous release works with all three. Real nodes of all three releases show that they never share a cluster.
  */
 import { expect, it } from 'vitest';
 import { PROGRAM } from '../../src/node/assembly/server-process.js';
 import { run } from '../cli/run.js';
-import { aClient, aFolder, atTheEnd } from '../node/nodes.js';
+import { aFolder, atTheEnd } from '../node/nodes.js';
 import { freePort } from '../processes/free-port.js';
 import { RegionProcess } from '../processes/region-process.js';
-import { PREVIOUS_PROGRAM, REFUSED_PROGRAM } from './previous-build.js';
+import { aPreviousClient, PREVIOUS_PROGRAM, REFUSED_PROGRAM } from './previous-build.js';
 
 const taken = new Set<number>();
 const LONGER_THAN_A_SUSPICION_MS = 20_000;
@@ -25,7 +25,7 @@ async function aMachine(node, program, seeds = [], ...more) {
   });
   atTheEnd(() => machine.kill());
   machine.spawn();
-  return machine;
+  return Object.assign(machine, { flags });
 }
 
 async function aReadyMachine(node, program, seeds = [], ...more) {
@@ -41,8 +41,8 @@ const statusOf = ({ url }) =>
     () => '',
   );
 const check = async ({ url }) => (await run(['upgrade-check', '--at', url])).out;
-const book = async ({ url }, n, id) => (await aClient(url)).counter('calls').increment(n, { id });
-const callsAt = async ({ url }) => (await aClient(url)).counter('calls').value();
+const book = async ({ url }, n, id) => (await aPreviousClient(url)).counter('calls').increment(n, { id });
+const callsAt = async ({ url }) => (await aPreviousClient(url)).counter('calls').value();
 
 async function upgrade(machine, program) {
   await machine.stop();
@@ -58,7 +58,7 @@ it('a node refuses a seed of 0.9, and says what to do', async () => {
 
 it('after the first write of a present node, a node of 0.10 refuses one of 0.9, so an id counts once', async () => {
   const previous = await aReadyMachine('previous', PREVIOUS_PROGRAM);
-  await (await aClient(previous.url)).counter('calls').increment();
+  await (await aPreviousClient(previous.url)).counter('calls').increment();
   const present = await aReadyMachine('new', PROGRAM, [previous]);
   await book(present, 10, 'call');
   await expect.poll(() => callsAt(previous)).toBe(11);
@@ -76,7 +76,7 @@ it('the check refuses, and a present node waits, until no member of 0.9 runs', a
   const present = await aMachine('new', PROGRAM, [previous]);
   await expect.poll(() => statusOf(present)).toContain(`old ${ADVICE}`);
   // The present node suspects the member that it cannot reach. Each suspicion is refuted through the third node.
-  const [db, since] = [await aClient(old.url), Date.now()];
+  const [db, since] = [await aPreviousClient(old.url), Date.now()];
   while (Date.now() - since < LONGER_THAN_A_SUSPICION_MS) {
     await db.counter('waits').increment(1, { durable: 1 });
     expect((await fetch(`${present.url}/readyz`)).ok).toBe(false);
@@ -105,4 +105,38 @@ it('a stopped cluster of 0.9 starts with the present release, and keeps its memb
   await upgrade(eu, PROGRAM);
   for (const id of ['first', 'second']) expect(await book(eu, 10, id)).toEqual({ duplicate: true });
   expect(await Promise.all([us, eu].map(callsAt))).toEqual([11, 11]);
+});
+
+it('a stopped cluster of 0.9 counts an id once, although its receipt is only on the disk of a later starter', async () => {
+  const us = await aReadyMachine('us', REFUSED_PROGRAM);
+  const eu = await aReadyMachine('eu', REFUSED_PROGRAM, [us]);
+  await (await aPreviousClient(eu.url)).counter('linked').increment(1, { durable: 1 });
+  await us.stop();
+  await book(eu, 10, 'call');
+  await eu.stop();
+  await upgrade(us, PROGRAM);
+  await book(us, 10, 'call');
+  await upgrade(eu, PROGRAM);
+  for (const { url } of [us, eu]) await (await aPreviousClient(url)).settled();
+  expect(await Promise.all([us, eu].map(callsAt))).toEqual([10, 10]);
+});
+
+it('a restore skips what 0.9 may have undeleted, unless its prefix was deleted after the upgrade', async () => {
+  const keys = ['t/single/calls', 't/before/calls', 't/after/calls'];
+  const held = await aReadyMachine('held', PREVIOUS_PROGRAM, [], '--compatible-with', '0.9');
+  const old = await aPreviousClient(held.url);
+  for (const key of keys) await old.counter(key).increment(782);
+  const backup = await (await fetch(`${held.url}/v1/backup`)).bytes();
+  await old.delete(keys[0]);
+  await old.deletePrefix('t/before/');
+  // Its undelete makes ordinary writes.
+  for (const key of keys.slice(0, 2)) await old.counter(key).increment(782);
+  held.flags.splice(-2);
+  await upgrade(held, PROGRAM);
+  const db = await aPreviousClient(held.url);
+  await db.deletePrefix('t/after/');
+  for (const key of keys) await db.counter(key).increment();
+  const restored = await fetch(`${held.url}/v1/backup?add`, { method: 'POST', body: backup });
+  expect(await restored.json()).toMatchObject({ differing: 2 });
+  expect(await Promise.all(keys.map((key) => db.counter(key).value()))).toEqual([783, 783, 783]);
 });

@@ -11,14 +11,14 @@ const usesNewest = (node) => storesOf(node).some(({ gate }) => gate.tryUse(PROTO
 
 describe.each([1, 4])('with %d partitions', (partitions) => {
   it('one node keeps the gate closed, also alone, and in partitions that it does not hold', async () => {
-    const held = await aNode({ node: 'held', partitions, copies: 1, compatibleWith: '0.9' });
+    const held = await aNode({ node: 'held', partitions, copies: 1, compatibleWith: '0.10' });
     expect(usesNewest(held)).toBe(false);
     const free = await aNode({ partitions, copies: 1, join: [urlOf(held)] });
     await expect.poll(() => storesOf(held).length).toBe(Math.ceil(partitions / 2));
     expect([held, free].map(usesNewest)).toEqual([false, false]);
-    expect(free.status()).toMatchObject({ oldestRelease: '0.9', olderMembers: ['held'] });
+    expect(free.status()).toMatchObject({ oldestRelease: '0.10', olderMembers: ['held'] });
     await (await aClient(urlOf(free))).counter('a').increment(1, { id: 'call' });
-    expect([held, free].map((node) => node.status().oldestRelease)).toEqual(['0.9', '0.9']);
+    expect([held, free].map((node) => node.status().oldestRelease)).toEqual(['0.10', '0.10']);
   });
 
   it('the first use is logged, and then the option, a downgrade and a restore beside older nodes are refused', async () => {
@@ -26,25 +26,25 @@ describe.each([1, 4])('with %d partitions', (partitions) => {
     const data = await aFolder();
     const node = await aNode({ data, partitions, log });
     expect(usesNewest(node)).toBe(true);
-    await expect.poll(() => log.info.mock.calls.join()).toContain('the data now needs release 0.10');
-    expect((await run(['upgrade-check', '--to', '0.9', '--at', urlOf(node)])).out).toContain('needs release 0.10');
+    await expect.poll(() => log.info.mock.calls.join()).toContain('the data now needs release 0.11');
+    expect((await run(['upgrade-check', '--to', '0.10', '--at', urlOf(node)])).out).toContain('needs release 0.11');
     const backup = await buffer(node.backup());
     await node.close();
-    await expect(aNode({ data, partitions, compatibleWith: '0.9' })).rejects.toThrow('comes too late');
-    const held = await aNode({ partitions, compatibleWith: '0.9' });
+    await expect(aNode({ data, partitions, compatibleWith: '0.10' })).rejects.toThrow('comes too late');
+    const held = await aNode({ partitions, compatibleWith: '0.10' });
     await expect(held.restore(Readable.from([backup]))).rejects.toThrow('remove --compatible-with');
   });
 });
 
 it('only the previous release can be named', async () => {
-  await expect(aNode({ compatibleWith: '0.8' as never })).rejects.toThrow('0.9');
-  expect((await run(['upgrade-check', '--to', '0.8'])).err).toContain('the only release to return to is 0.9');
+  await expect(aNode({ compatibleWith: '0.9' as never })).rejects.toThrow('0.10');
+  expect((await run(['upgrade-check', '--to', '0.9'])).err).toContain('the only release to return to is 0.10');
 });
 
 it('a downgrade needs a member that keeps the gate closed', async () => {
   const node = await aNode();
-  const check = async () => (await run(['upgrade-check', '--to', '0.9', '--at', urlOf(node)])).out;
-  expect(await check()).toContain('with --compatible-with 0.9 first');
-  await aNode({ node: 'held', compatibleWith: '0.9', join: [urlOf(node)] });
+  const check = async () => (await run(['upgrade-check', '--to', '0.10', '--at', urlOf(node)])).out;
+  expect(await check()).toContain('with --compatible-with 0.10 first');
+  await aNode({ node: 'held', compatibleWith: '0.10', join: [urlOf(node)] });
   await expect.poll(check).toContain('can be restarted');
 });

@@ -223,13 +223,6 @@ it('a node without data that has not reached its seed does not decide', async ()
   });
 });
 
-it('conditions stay local while a member is compatible with 0.9, and status says so', async () => {
-  const cluster = await regions(['eu', 'us'], { node: { compatibleWith: '0.9' } });
-  cluster.cut('eu');
-  await Promise.all([claim(cluster.client('eu'), 'a'), claim(cluster.client('us'), 'a')]);
-  expect((await run(['status', '--at', cluster.url('eu')])).out).toContain('conditions are checked at each node alone');
-});
-
 it('a client that has moved deletes the document that the decider writes for its lost node', async () => {
   const cluster = await regions(ALL);
   const wire = await Wire.to(cluster.url('ap'));

@@ -244,20 +244,3 @@ it('adds to a key that was deleted singly, if the backup is younger than the las
   await post(node, 'backup?add', backup);
   expect(node.store.counter('calls').value()).toBe(783);
 });
-
-it('skips what release 0.9 may have undeleted, unless its prefix was deleted after the upgrade', async () => {
-  const [data, keys] = [await aFolder(), ['t/single/calls', 't/before/calls', 't/after/calls']];
-  const old = await aNode({ data, node: 'us-1', compatibleWith: '0.9' });
-  for (const key of keys) old.store.increment(key, 782);
-  const backup = await backupOf(old);
-  old.store.delete(keys[0]);
-  await fetch(`${urlOf(old)}/v1/keys?prefix=t/before/`, { method: 'DELETE' });
-  // Its undelete makes ordinary writes.
-  for (const key of keys.slice(0, 2)) old.store.increment(key, 782);
-  await old.close();
-  const node = await aNode({ data, node: 'us-1' });
-  await (await aClient(urlOf(node))).deletePrefix('t/after/');
-  for (const key of keys) node.store.increment(key);
-  expect(await post(node, 'backup?add', backup)).toMatchObject({ differing: 2 });
-  expect(keys.map((key) => node.store.counter(key).value())).toEqual([783, 783, 783]);
-});

@@ -89,14 +89,6 @@ describe('a duplicate that its supervisor keeps starting', () => {
     cluster.lab.wait(2 * reservedMs);
     expect(cluster.attempt('other', cluster.b)).toBeUndefined();
   });
-
-  it('is not reported to a node of the previous release', () => {
-    const cluster = new Cluster({ protocol: 8 });
-    cluster.attempt('other', cluster.b);
-    cluster.stopOwner();
-    expect(cluster.attempt('other', cluster.b)).toMatch(/s left to return/);
-    expect(cluster.attempt('other', cluster.a)).toBeUndefined();
-  });
 });
 
 describe('a replacement', () => {

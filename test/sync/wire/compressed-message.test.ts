@@ -147,6 +147,6 @@ describe('a compressed message', () => {
 
   it('is refused by a node without compression', () => {
     const message = zstdMessage(beat.length, zstdCompressSync(beat));
-    expect(told(message, {})).toBe('MALFORMED_MESSAGE: liar: unknown message kind 15');
+    expect(told(message, {})).toBe('MALFORMED_MESSAGE: liar: unknown message kind 21');
   });
 });

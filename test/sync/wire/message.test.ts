@@ -38,8 +38,8 @@ describe('a HELLO', () => {
     const refused = (protocol: number, oldestProtocol: number): (() => void) => {
       return () => readHello(body(writeHello({ ...HELLO, protocol, oldestProtocol })));
     };
-    expect(refused(11, 10)).toThrow('the peer supports versions 10 to 11 of the protocol, this node versions 8 to 9');
-    expect(refused(7, 1)).toThrow('1 to 7 of the protocol, this node versions 8 to 9: it must first run release 0.9');
+    expect(refused(12, 11)).toThrow('the peer supports versions 11 to 12 of the protocol, this node versions 9 to 10');
+    expect(refused(8, 1)).toThrow('1 to 8 of the protocol, this node versions 9 to 10: it must first run release 0.10');
   });
 
   it('of a later release that supports this version is accepted, with additional fields at the end', () => {

@@ -106,14 +106,6 @@ it('a patch that would make a text invalid is refused', () => {
   expect([eu.closed.map(({ code }) => code), stateOf(eu)[0]]).toEqual([['MALFORMED_MESSAGE'], LONG]);
 });
 
-it('a node of protocol 8 gets whole values', () => {
-  const { nodes, bytesOf } = aCluster(2, { eu: { protocol: 8 } });
-  bytesOf(() => nodes[0].store.register('k').set(LONG));
-  expect(bytesOf(() => nodes[0].store.expire('k', '2h'))).toBeGreaterThan(8000);
-  expect(bytesOf(() => run(nodes[0], 'append', 'k', 'x'))).toBeGreaterThan(8000);
-  expect(stateOf(nodes[1])).toEqual(stateOf(nodes[0]));
-});
-
 it('a bitmap that another node has created gets patches from the second edit on', () => {
   const { nodes, messages, bytesOf } = aCluster();
   const [us, eu] = nodes;

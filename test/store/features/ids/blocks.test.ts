@@ -99,7 +99,9 @@ it('only the duplicates in a block are undone, once, and leave no record', () =>
 });
 
 it.each(['a', 'b'])('a receipt of an earlier release at %s and one in a block prove a duplicate', (older) => {
-  const { lab, heal, ...nodes } = apart({ protocol: 8 });
+  const { lab, heal, ...nodes } = apart();
+  // The other node has a receipt on its disk that has not arrived.
+  for (const { store } of [nodes.a, nodes.b]) store.replica.cluster.hasWritesOfEarlierRuns = () => false;
   for (const node of [nodes.a, nodes.b]) {
     const bookAll = () => [1, 2, 3].forEach((id) => book(node, id));
     if (node === nodes[older]) withSingleReceipts(bookAll);

@@ -1,5 +1,9 @@
 /** The limits of undoing in lists, streams, quantiles and tops. property-tests/store/undoing.test.ts has the rule. */
 import { expect, it, vi } from 'vitest';
+import { Records } from '../../../../src/store/features/ids/duplicates/records.js';
+import { nameOfActor } from '../../../../src/store/features/ids/repairs/executions.js';
+import { TakeBack } from '../../../../src/store/features/ids/undoing/take-back.js';
+import { EffectKind } from '../../../../src/store/writes/effects.js';
 import { Lab, pair } from '../../../sync/lab.js';
 
 /** `b` writes later, so it takes its duplicate back. */
@@ -55,7 +59,7 @@ it('the value of a duplicate is no longer the maximum', () => {
   expect(healed((store) => store.quantiles('q').summary())).toEqual({ count: 1, sum: 20, min: 20, max: 20 });
 });
 
-it('sketches wait until all members can read their corrections, and the other types do not', () => {
+it('pays the debt that release 0.10 has stored for sketches during its upgrade', () => {
   const add = (tx) => {
     tx.counter('n').increment();
     tx.list('l').append(1);
@@ -71,11 +75,19 @@ it('sketches wait until all members can read their corrections, and the other ty
   const lab = new Lab();
   const [a, b] = [lab.start('a'), lab.start('b')];
   lab.link(a, b);
-  const older = [a, b].map(({ store }) => vi.spyOn(store.replica.cluster, 'membersBelow').mockReturnValue(['c']));
+  const receipts = vi.spyOn(Records.prototype, 'writeReceipt');
+  const waiting = [];
+  const { reverse } = TakeBack.prototype;
+  vi.spyOn(TakeBack.prototype, 'reverse').mockImplementation(function (effect, actor) {
+    if ([EffectKind.quantiles, EffectKind.top].includes(effect[0])) waiting.push(effect);
+    else reverse.call(this, effect, actor);
+  });
   const { healed } = twice(add, add, { lab, a, b });
-  expect([healed(read), a.store.problems().join()]).toEqual([[1, 1, 2, 2], expect.stringContaining('upgraded')]);
-  for (const spy of older) spy.mockRestore();
-  lab.run(1000);
+  expect(healed(read)).toEqual([1, 1, 2, 2]);
+  const [, records] = receipts.mock.contexts;
+  vi.restoreAllMocks();
+  records.write('debt', '', waiting, nameOfActor(b.store.replica, b.store.replica.self));
+  lab.run(6000);
   expect([read(a.store), a.store.problems()]).toEqual([[1, 1, 1, 1], []]);
 });
 

@@ -1,7 +1,7 @@
-/** Receipts of release 0.9, and the time in which its nodes are still members. */
+/** Receipts of release 0.9, which data folders and backups still have. */
 import { expect, it, vi } from 'vitest';
 import { hashOfWrite } from '../../../../src/store/writes/id-hash.js';
-import { Lab, pair } from '../../../sync/lab.js';
+import { pair } from '../../../sync/lab.js';
 
 const add = ({ store }, id, n) => store.transaction((tx) => tx.counter('balance').increment(n), { id }).duplicate;
 const identityOf = (id) => hashOfWrite('', id, ['balance']);
@@ -16,28 +16,6 @@ it('a receipt of release 0.9 makes its write a duplicate, also in a page', () =>
   add(a, 'new', 1);
   lab.run(12_000, 100);
   expect([add(b, 'old', 5), b.store.counter('balance').value()]).toEqual([true, 6]);
-});
-
-it('beside a node of that release, a write counts once at both, and a refund still counts', () => {
-  const lab = new Lab();
-  const [old, present] = [lab.start('old', { protocol: 8 }), lab.start('new')];
-  lab.link(old, present);
-  lab.run(3000);
-  add(present, 'known', 1);
-  lab.run(500);
-  expect(addFormerly(old, 'known', 1)).toBe('duplicate');
-  lab.cut(old, present);
-  addFormerly(old, 'concurrent', 10);
-  lab.run(10);
-  add(present, 'concurrent', 10);
-  expect([add(present, 'call', -300), add(present, 'call', 300), add(present, 'call', 300)]).toEqual([
-    false,
-    false,
-    true,
-  ]);
-  lab.link(old, present);
-  lab.run(1000);
-  expect([old, present].map(({ store }) => store.counter('balance').value())).toEqual([11, 11]);
 });
 
 it('its hashes are no longer claimed once all members are upgraded', () => {

@@ -5,6 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { Node } from '../../../../property-tests/histories/cluster.js';
 import { Reader } from '../../../../src/base/bytes.js';
+import { OLDEST_PROTOCOL } from '../../../../src/base/protocol-version.js';
 import { KINDS } from '../../../../src/store/features/ids/duplicates/record-kinds.js';
 import { RESERVED } from '../../../../src/store/replica/reserved-names.js';
 import { Lab } from '../../../sync/lab.js';
@@ -17,7 +18,21 @@ it('has bytes for each kind', () => {
 });
 
 it('writes the bytes of this release', () => {
-  expect(allRecords(8)).toEqual({ ...GOLDEN['0.9'], ...GOLDEN['0.10'] });
+  expect(allRecords(OLDEST_PROTOCOL)).toEqual({ ...GOLDEN['0.10'], ...GOLDEN['0.11'] });
+});
+
+describe.each(['0.10 beside 0.9', '0.10'])('a record of release %s', (release) => {
+  it.each(['block', 'page'])('of the kind %s makes its id a duplicate', (kind) => {
+    const { store } = new Lab().start('ap');
+    const record = new Reader(Buffer.from(GOLDEN[release][kind], 'hex')).any();
+    store.reservedRegister(`${RESERVED.ids.prefix}golden`).set(record);
+    const deposit = (tx): void => {
+      tx.bounded('balance', { min: 0 }).increment(10);
+      tx.counter('deposits').increment();
+      tx.map('call').set('state', 'held');
+    };
+    expect(store.transaction(deposit, { id: 'deposit' }).duplicate).toBe(true);
+  });
 });
 
 describe.each([
