@@ -296,8 +296,10 @@ function firstFailure(): string | undefined {
 describe('a recorded stream of messages', () => {
   it('contains every kind of message', () => {
     const kinds = new Set(EVERYTHING.map((bytes) => bytes[0]));
+    // No message has the number 15.
+    const kindsUpTo17 = Array.from({ length: 17 }, (_, i) => i + 1).filter((kind) => kind !== 15);
     expect(kinds.delete(wire.ZSTD)).toBe(true);
-    expect([...kinds].sort((a = 0, b = 0) => a - b)).toEqual(Array.from({ length: 17 }, (_, i) => i + 1));
+    expect([...kinds].sort((a = 0, b = 0) => a - b)).toEqual(kindsUpTo17);
   });
 
   it('is accepted completely if it is unchanged', () => {

@@ -41,7 +41,8 @@ describe.each(['1', '4'])('with --partitions %s, a node', (partitions) => {
       [PREVIOUS_PROGRAM, killed, 98],
     ] as const;
     for (const [program, folder, balance] of starts) {
-      const node = await aServer(program, '--data', folder, '--compatible-with', '0.10');
+      const held = program === PROGRAM ? ['--compatible-with', '0.10'] : [];
+      const node = await aServer(program, '--data', folder, ...held);
       const db = await aClient(node.url);
       await expectSamples(db, node.url);
       await db.bounded('account').decrement(1, { timeoutMs: 60_000 });

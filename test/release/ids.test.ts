@@ -56,9 +56,8 @@ it('in each pair of releases and interfaces, also while the regions are cut apar
   await deliverTwice('linked', async (db, key) => {
     await expect.poll(() => db.counter(key).value()).toBe(5);
   });
-  // A receipt of that release has no amount, but has the hash of its request.
   expect(await present.send.http('linked-up-http-http', 6)).toBe(422);
-  expect(await present.send.http('linked-up-sdk-sdk', -5)).toBe(422);
+  expect(await present.send.http('linked-up-sdk-sdk', 6)).toBe(422);
   link.cut();
   await deliverTwice('cut', () => undefined);
   expect(retries).toEqual([204, 204, 204, 204]);
@@ -74,7 +73,7 @@ it('in each pair of releases and interfaces, also while the regions are cut apar
     return keys.filter((_, i) => values[i] !== 5);
   };
   await expect.poll(() => Promise.all([old, present].map(wrong))).toEqual([[], []]);
-  // The receipt of that release still decides, although this one has stored a duplicate.
+  // Either receipt decides, although one of them was a duplicate.
   expect([await present.send.http('scoped', 5, scope), await present.send.http('scoped', 6, scope)]).toEqual([
     204, 422,
   ]);

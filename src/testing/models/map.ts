@@ -9,7 +9,7 @@
  */
 import * as type from '../../crdt/containers/map.js';
 import type { MapHandle } from '../../store/data-types/handles/map.js';
-import { Engine } from '../../store/engine.js';
+import type { Engine } from '../../store/engine.js';
 import { DELETION_MARK, needsDeletionMark } from '../../store/writes/elements/deletion-mark.js';
 import { errorCode } from '../declared-setting.js';
 import { CheckFailed } from '../simulator/check-failed.js';
@@ -96,10 +96,10 @@ function removalsOfClear(store: Engine, key: string): RecordedOp<unknown>[] {
   return liveCells(store, key).map((element) => ({ element, op: REMOVALS[parseCellName(element).fieldType] }));
 }
 
-/** Like `removalsOfClear`, with the mark of a deleted document. The previous release leaves none. */
+/** Like `removalsOfClear`, with the mark of a deleted document. */
 function operationsOfDeletion(store: Engine, key: string): RecordedOp<unknown>[] {
   const [removals, root] = [removalsOfClear(store, key), containerCell(store, type.map.tag, key)];
-  if (!(store instanceof Engine) || !needsDeletionMark(store, key, root)) return removals;
+  if (!needsDeletionMark(store, key, root)) return removals;
   const mark = { element: `register ${DELETION_MARK}`, op: REMOVALS['register'] };
   return store.replica.rows.isFolded(root) ? [...removals, mark] : [mark, ...removals];
 }

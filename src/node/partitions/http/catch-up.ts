@@ -1,6 +1,6 @@
 /**
  * Lets one copy fetch the latest writes of certain others, its *sources*, before it gets their clients (forwarder.ts).
- * The request is a fresh read with one more header, so that a node of an earlier release waits for all copies instead.
+ * The request is a fresh read with one more header.
  */
 import type { IncomingHttpHeaders, ServerResponse } from 'node:http';
 import { hasLeftOrWasEvicted } from '../../../sync/membership/member-table.js';
@@ -8,7 +8,7 @@ import type { MapNode } from '../../../sync/partitions/partition-map.js';
 import { FRESH_MS } from '../../frontends/rest/requests.js';
 import type { NodeParts } from '../../assembly/node-parts.js';
 import { NodeUnreachable, type NodeRequests } from '../node-requests.js';
-import { COPY_HEADER, UNREACHABLE_HEADER } from './call.js';
+import { COPY_HEADER } from './call.js';
 
 /** In a request, the sources. In an answer, those of them whose writes the copy may still lack. */
 export const SOURCES_HEADER = 'merganser-sources';
@@ -27,9 +27,7 @@ export async function requestCatchUp(
   const { headers } = answer.resume();
   if (headers[COPY_HEADER] === undefined) throw new NodeUnreachable(node, `it refuses partition ${partition}`, false);
   const hasTimedOut = performance.now() - began > FRESH_MS / 2;
-  // An earlier release names regions. Its quick answer only means that some copy there is down.
-  const isLacking = (source: MapNode): boolean =>
-    lists(headers, SOURCES_HEADER, source.node) || (hasTimedOut && lists(headers, UNREACHABLE_HEADER, source.region));
+  const isLacking = (source: MapNode): boolean => lists(headers, SOURCES_HEADER, source.node);
   return { received: sources.filter((one) => !isLacking(one)).map((one) => one.node), hasTimedOut };
 }
 
