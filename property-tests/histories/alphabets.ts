@@ -207,6 +207,25 @@ export const ALPHABETS: Readonly<Record<string, Alphabet>> = {
       'eu hears us',
     ],
   },
+  amounts: {
+    type: 'row',
+    nodes: TWO,
+    start: ['ann sets ringing for an hour', 'us meets eu'],
+    steps: [
+      'ann increments with an id',
+      'bob increments with an id',
+      'ann increments, resent to eu',
+      'bob increments',
+      'bob deletes',
+      'us meets eu',
+    ],
+  },
+  'crossing deadlines': {
+    type: 'document',
+    nodes: TWO,
+    start: ['ann sets in', 'us meets eu'],
+    steps: ['ann sets held', 'ann persists', 'ann deletes', 'ann increments', 'bob shortens', 'seconds pass'],
+  },
   'three orders': {
     type: 'register',
     nodes: THREE,

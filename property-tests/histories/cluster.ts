@@ -8,14 +8,20 @@ import { Op } from '../../src/protocol/methods.js';
 import { operationOf } from '../../src/protocol/operation-codec.js';
 import { TransactionWriter } from '../../src/protocol/transaction.js';
 import { EPOCH_MS, Lab, type LabNode } from '../../test/sync/lab.js';
-import { fieldsOf, firstNodeOf, type Setting, stepOf, type Ttl, type Write } from './steps.js';
+import {
+  fieldsOf,
+  firstNodeOf,
+  MS_OF,
+  PAUSE_MS,
+  type Setting,
+  SKEW_MS,
+  stepOf,
+  type Ttl,
+  type Write,
+} from './steps.js';
 
 const KEY = 'calls:c';
 const LEASE = 'phone';
-/** The meetings of a history, and the repairs at its end, take less time than a ttl of seconds. */
-const MS_OF: Record<Ttl, number> = { seconds: 30_000, 'an hour': 3_600_000, never: Infinity };
-/** The clock of the first node is ahead, so that a stale version there wins unless it is removed. */
-const SKEW_MS = 900;
 
 /** The key as a node shows it. */
 export interface Shown {
@@ -180,13 +186,13 @@ class Cluster {
 
   play(text: string, attempt: number): void {
     const step = stepOf(text);
-    if (step.kind === 'wait') this.lab.run(MS_OF.seconds + 6000, 3000);
+    if (step.kind === 'wait') this.lab.run(PAUSE_MS.wait, 3000);
     else if (step.kind === 'meeting') this.#meet(this.#nodes.get(step.a)!, this.#nodes.get(step.b)!, step.isMutual);
     else if (step.kind === 'other key') this.#client(step.client).writeOtherKey();
     else if (step.kind === 'close') this.#client(step.client).close();
     else if (step.kind === 'failover') this.#client(step.client).connect(this.#nodes.get(step.to)!);
     else this.#write(step, attempt);
-    this.lab.run(10);
+    this.lab.run(PAUSE_MS.step);
   }
 
   end(): Outcome {
@@ -218,7 +224,7 @@ class Cluster {
     };
     send([write, attempt], client.unanswered.push([write, attempt]) - 1, false);
     if (write.resentTo !== undefined) {
-      this.lab.run(10);
+      this.lab.run(PAUSE_MS.step);
       client.connect(this.#nodes.get(write.resentTo)!);
       client.unanswered.forEach((request, index) => send(request, index, true));
     }
@@ -228,7 +234,7 @@ class Cluster {
   #meet(a: Node, b: Node, isMutual: boolean): void {
     if (isMutual) this.#setReachable(a, b, true);
     else this.lab.hold(b.inLab, a.inLab, false);
-    this.lab.run(400, 50);
+    this.lab.run(PAUSE_MS.meeting, 50);
     this.#setReachable(a, b, false);
   }
 

@@ -1,12 +1,10 @@
 /**
- * Checks all histories over an alphabet of steps against the model, shortest first. Of those that reach the same state
+ * Lists all histories over an alphabet of steps, shortest first. Of those that reach the same state
  * (history.ts), only the first is played and continued.
  *
  * Source: Zhang and others, "MET: Model Checking-Driven Explorative Testing of CRDT Designs and Implementations", 2022.
  */
-import { play } from './cluster.js';
 import { History } from './history.js';
-import { faultOf } from './model.js';
 import type { Setting } from './steps.js';
 
 export interface Alphabet extends Setting {
@@ -32,16 +30,15 @@ export function* historiesOf(alphabet: Alphabet, length: number): Generator<read
   }
 }
 
-/** The story of a history that breaks the model; undefined if it is right. */
-export function failureOf(setting: Setting, steps: readonly string[]): string | undefined {
-  const outcome = play(setting, steps);
-  const fault = faultOf(new History(setting, steps), outcome);
-  if (fault === undefined) return undefined;
-  const { type, nodes, isLinked, dropsTombstones } = setting;
+/** The story of a wrong history. */
+export function storyOf(
+  { type, nodes, isLinked, dropsTombstones }: Setting,
+  steps: readonly string[],
+  fault: string,
+): string {
   return [
     `A ${type} at ${nodes.join(', ')}, ${isLinked ? 'behind slow links' : 'in a network partition'}${dropsTombstones ? ', without tombstones' : ''}:`,
     ...steps.map((step, i) => `  ${i + 1}. ${step}`),
-    `All nodes meet, and show ${[...new Set(outcome.shown.map((shown) => JSON.stringify(shown)))].join(' or ')}.`,
-    `That breaks the rule "${fault}".`,
+    `All nodes meet: ${fault}.`,
   ].join('\n');
 }

@@ -1,5 +1,5 @@
 /** What happens in a history, apart from its data: which node executes which write, and what it has received by then. */
-import { firstNodeOf, type Setting, stepOf, type Write } from './steps.js';
+import { firstNodeOf, PAUSE_MS, type Setting, stepOf, type Write } from './steps.js';
 
 /** One execution of a write at one node. A write has several if it is retried, redelivered or resent. */
 export interface Execution {
@@ -11,6 +11,8 @@ export interface Execution {
   readonly attempt: number;
   /** The executions that its node had. */
   readonly past: ReadonlySet<Execution>;
+  /** The true time, in milliseconds since the first step. */
+  readonly time: number;
   /** Whether seconds have passed since. */
   isOld: boolean;
 }
@@ -31,6 +33,8 @@ export class History {
   readonly clients = new Map<string, Client>();
   /** False if a step was impossible, such as a write of a closed client. */
   isPossible = true;
+  /** The true time after the last step. */
+  time = 0;
   readonly #known: Map<string, Set<Execution>>;
 
   constructor(setting: Setting, steps: readonly string[]) {
@@ -59,6 +63,7 @@ export class History {
 
   #add(text: string, attempt: number): void {
     const step = stepOf(text);
+    this.time += PAUSE_MS.step + (step.kind === 'wait' || step.kind === 'meeting' ? PAUSE_MS[step.kind] : 0);
     if (step.kind === 'wait') {
       for (const execution of this.executions) execution.isOld = true;
     } else if (step.kind === 'meeting') {
@@ -91,6 +96,7 @@ export class History {
     const batch = client.unanswered.splice(0);
     if (write.resentTo === undefined) return;
     client.node = write.resentTo;
+    this.time += PAUSE_MS.step;
     for (const request of batch) this.#execute(client, request);
   }
 
@@ -100,7 +106,7 @@ export class History {
     const note = `${isSkipped ? 'skipped' : request.name} at ${node}`;
     if (!isSkipped || attempts.at(-1) !== note) attempts.push(note);
     if (isSkipped) return;
-    const execution = { ...request, node: node!, past: new Set(known), isOld: false };
+    const execution = { ...request, node: node!, past: new Set(known), time: this.time, isOld: false };
     this.executions.push(execution);
     known.add(execution);
   }

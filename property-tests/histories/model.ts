@@ -1,280 +1,246 @@
 /**
- * The specification of repairs (docs/internals/counting-once.md): what a key may show once all nodes have met.
+ * What the manual promises for a key, as a function of its history. It gives exactly one result, unless a tolerance
+ * (tolerances.ts) is granted for a write. The quotations are from docs/build/expiry.md, docs/build/collections.md and
+ * docs/reference/ids.md.
  *
- * A write *precedes* another if one client has first sent them in this order, or if an execution of the second has seen an
- * execution of the first. From that order follow six rules, of which the last ranks lowest.
- *
- *   stays       A field has a value if nobody has removed it, and its latest expiry has not passed.
- *   is whole    A document is whole or gone, unless an increment has created it. So an update ends with a concurrent deletion.
- *   is written  Each value is one that somebody has written.
- *   expires     A key that remains keeps its expiry, also after a deletion, unless somebody has made it permanent, or the
- *               deleting client has since written at a node that lacked its deletion.
- *   is new      A key that somebody creates after seeing or making a deletion does not inherit an expiry.
- *   ends        A field does not show a write that precedes an overwrite or removal, if the evidence is clear.
+ * A *version* is what one execution has written to one field. A change *supersedes* a version that it has not seen, by
+ * the two rules of "Overwrites and removals". A *life* of the key is known by the execution that has created it.
  */
-import { isDeepStrictEqual } from 'node:util';
-import type { Outcome, Shown } from './cluster.js';
-import type { Execution, History } from './history.js';
-import { fieldsOf, type Ttl } from './steps.js';
+import type { Shown } from './cluster.js';
+import { type Effect, FIELDS, Order } from './effects.js';
+import type { History } from './history.js';
+import { MS_OF, type Setting, SKEW_MS } from './steps.js';
+import type { Tolerance } from './tolerances.js';
 
-const FIELDS = ['state', 'queue', 'music'];
+export type Tolerates = (tolerance: Tolerance, write: Effect) => boolean;
 
-/** What an execution has done to the key. */
-interface Effect extends Execution {
-  readonly assigned: Record<string, string>;
-  readonly removed: readonly string[];
-  readonly ttl: Ttl | undefined;
-  readonly found: Shown;
-}
+const NOTHING: Shown = { fields: {}, ttl: undefined };
 
-class Model {
-  readonly #history: History;
-  readonly #effects: Effect[];
-  readonly #order = new Set<string>();
+export class Model {
+  readonly #effects: readonly Effect[];
+  readonly #order: Order;
+  readonly #setting: Setting;
+  readonly #now: number;
+  readonly #tolerates: Tolerates;
 
-  constructor(history: History, { found }: Outcome) {
-    this.#history = history;
-    this.#effects = history.executions.flatMap((one) => this.#effectOf(one, found.get(`${one.node} ${one.attempt}`)!));
-    for (const { name, past } of history.executions) for (const other of past) this.#order.add(`${other.name}<${name}`);
-    for (const { writes } of history.clients.values())
-      writes.forEach((name, i) => writes.slice(0, i).forEach((other) => this.#order.add(`${other}<${name}`)));
-    const names = [...new Set(history.executions.map(({ name }) => name))];
-    for (const via of names)
-      for (const a of names)
-        for (const b of names)
-          if (this.#order.has(`${a}<${via}`) && this.#order.has(`${via}<${b}`)) this.#order.add(`${a}<${b}`);
+  /** @param now the true time at which the key is read */
+  constructor(history: History, effects: readonly Effect[], now: number, tolerates: Tolerates) {
+    const findsExpired = ({ verb, found, past, time }: Effect): boolean =>
+      verb === 'deletes' && found.ttl === undefined && effects.some((one) => past.has(one) && hasPassed(one, time));
+    this.#effects = effects.filter((one) => !(findsExpired(one) && tolerates('extended elsewhere', one)));
+    this.#order = new Order(history, this.#effects);
+    this.#setting = history.setting;
+    this.#now = now;
+    this.#tolerates = tolerates;
   }
 
-  /** The first rule that the key breaks. */
-  faultOf({ fields, ttl }: Shown): string | undefined {
-    for (const field of FIELDS) {
-      const writers = this.#effects.filter(({ assigned }) => field in assigned);
-      const shown = writers.filter(({ assigned }) => assigned[field] === fields[field]);
-      if (!(field in fields) && writers.some((one) => this.#mustStay(one, field))) return `stays: ${field} is gone`;
-      if (!(field in fields)) continue;
-      if (shown.length === 0) return `is written: nobody wrote this ${field}`;
-      if (this.#isClear && shown.every((one) => this.#mustEnd(one, field))) return `ends: ${field} is stale`;
+  get result(): Shown {
+    const deadlines = this.#deadlines();
+    const remains = (write: Effect): boolean => !this.#hasExpired(write, deadlines);
+    const versions = FIELDS.map((field) => this.#versionsOf(field).filter(remains));
+    const increments = this.#increments().filter(remains);
+    const content = [...new Set([...versions.flat(), ...increments])];
+    if (content.length === 0) return NOTHING;
+    const deadline = this.#deadlineOf(content, deadlines);
+    if (deadline !== undefined && hasPassed(deadline, this.#now)) return NOTHING;
+    const fields: Record<string, unknown> = {};
+    for (const [i, field] of FIELDS.entries())
+      if (versions[i]!.length > 0) fields[field] = this.#latestOf(versions[i]!).assigned[field];
+    if (increments.length > 0) fields.holds = increments.filter((one) => !this.#isDuplicate(one)).length;
+    return { fields, ttl: deadline?.ttl ?? 'never' };
+  }
+
+  // Values.
+
+  /** "A value stays until somebody removes or replaces it." Whoever creates the key anew removes all that had expired. */
+  #versionsOf(field: string): Effect[] {
+    const changes = this.#effects.filter((one) => writes(one, field) || removes(one, field));
+    const isSeen = (one: Effect): boolean =>
+      this.#effects.some((other) => other.past.has(one) && (other.isCreation || changes.includes(other)));
+    const isSuperseded = (one: Effect): boolean =>
+      changes.some((change) => this.#supersedes(change, one) && !this.#isUpdateOfDeleted(change));
+    return changes.filter(
+      (one) => field in one.assigned && !isSeen(one) && !isSuperseded(one) && !this.#isUpdateOfDeleted(one),
+    );
+  }
+
+  /** A client's change "replaces its own earlier writes", and "two executions of one write count as one write". */
+  #supersedes(change: Effect, version: Effect): boolean {
+    const order = this.#order;
+    if (change.name === version.name) return false;
+    const executions = order.executionsOf(version);
+    const isOwn = executions.some((one) => order.isOwnEarlier(one, change));
+    if (!isOwn && !executions.some((one) => change.past.has(one))) return false;
+    if (order.precedes(change, version)) {
+      // One server would have executed each write at its first attempt.
+      const isLater = order.executionsOf(change)[0]!.time > executions[0]!.time;
+      if (change.verb !== 'deletes' && !this.#isLeft(change)) return false;
+      if (!isLater) return change.verb !== 'deletes' && this.#tolerates('opposite orders', change);
     }
-    if ('state' in fields && !('queue' in fields) && this.#mustBeWhole) return 'is whole: a fragment is left';
-    if (ttl !== undefined && ttl !== 'never' && this.#isNew) return 'is new: the key has inherited an expiry';
-    return ttl === 'never' && this.#mustExpire ? 'expires: the key has lost its expiry' : undefined;
+    return !this.#mayStay(version, change, isOwn);
   }
 
-  /** An update or a renewal of a missing key does nothing. An increment of one creates the key anew. */
-  #effectOf(execution: Execution, found: Shown): Effect[] {
-    const { write, attempt } = execution;
-    const isMissing = found.ttl === undefined;
-    if (isMissing && !['sets', 'deletes', 'increments'].includes(write.verb)) return [];
-    const mayHaveSurvived = [...execution.past].some((other) => other.write.verb === 'deletes');
-    if (write.verb === 'persists' && found.ttl === 'never' && !mayHaveSurvived && !this.#missesOwnWrite(execution))
-      return [];
-    const assigned = fieldsOf(write, this.#history.setting, attempt);
-    const isWhole = write.verb === 'sets' || write.verb === 'deletes' || isMissing;
-    const removed = isWhole ? FIELDS.filter((field) => !(field in assigned)) : write.verb === 'mutes' ? ['music'] : [];
-    return [Object.assign(execution, { assigned, removed, found, ttl: write.ttl })];
+  /** Whether an execution of the change is left that no duplicate of an earlier write has replaced. */
+  #isLeft(change: Effect): boolean {
+    const replacers = this.#effects.filter((one) => this.#order.precedes(one, change));
+    return this.#order.executionsOf(change).some((one) => !replacers.some(({ past }) => past.has(one)));
   }
 
-  /** Whether its node had no execution of an earlier write of its client. */
-  #missesOwnWrite({ attempt, past, write }: Execution): boolean {
-    const isKnown = ({ name }: Execution): boolean => [...past].some((one) => one.name === name);
-    return this.#history.executions.some(
-      (one) => one.write.client === write.client && one.attempt < attempt && !isKnown(one),
+  /** "If the nodes cannot be sure that a rule applies, they keep the value." */
+  #mayStay(version: Effect, change: Effect, isOwn: boolean): boolean {
+    const [effects, order, tolerates] = [this.#effects, this.#order, this.#tolerates];
+    const isRenewed = effects.some(({ ttl, verb, past }) => ttl !== undefined && verb !== 'sets' && past.has(version));
+    const elsewhere = [change, ...order.executionsOf(version).filter((one) => one !== version)];
+    const mayHaveExpired = effects.some(
+      (one) => hasPassed(one, this.#now) && elsewhere.some((other) => one === other || one.past.has(other)),
     );
-  }
-
-  #precedes(a: Execution, b: Execution): boolean {
-    return a.name !== b.name && this.#order.has(`${a.name}<${b.name}`);
-  }
-
-  /** Whether an update has left out the field, because its linked node had the value already. */
-  #isSkipped({ assigned, found, write }: Effect, field: string): boolean {
-    const { isLinked } = this.#history.setting;
-    return write.verb === 'updates' && isLinked === true && found.fields[field] === assigned[field];
-  }
-
-  // The rule `is whole`.
-
-  /**
-   * The evidence of a deletion is its tombstones. A repair that removes a `set` leaves none, because the node of an update
-   * cannot tell whether that belongs to the `set`, or to a new life of the key as in the story "created anew, and updated".
-   */
-  get #mustBeWhole(): boolean {
-    const { type, dropsTombstones } = this.#history.setting;
-    const isTwin = (one: Effect): boolean => this.#effects.some((other) => other !== one && other.name === one.name);
-    const isRepairedBesideUpdate = (set: Effect): boolean =>
-      this.#effects.some(({ write }) => write.verb === 'updates') &&
-      this.#effects.some((one) => one.write.verb === 'deletes' && this.#precedes(set, one) && !one.past.has(set));
-    const mayLeaveFields = (one: Effect): boolean =>
-      one.write.verb === 'increments' || (one.write.verb === 'sets' && (isTwin(one) || isRepairedBesideUpdate(one)));
+    const isResent = !isOwn && version.write.id === undefined && version.ttl !== 'never';
     return (
-      ['row', 'document'].includes(type) && !dropsTombstones && !this.#effects.some(mayLeaveFields) && this.#isClear
+      (order.isInCycle(version) && tolerates('opposite orders', version)) ||
+      (isRenewed && tolerates('renewed elsewhere', version)) ||
+      (mayHaveExpired && tolerates('may have expired', version)) ||
+      (isResent && tolerates('resent without an id', version))
     );
   }
 
-  /** Whether a deletion has seen the document that an update has found, but not the update. */
+  /** "Of each field, the later write wins." */
+  #latestOf(versions: readonly Effect[]): Effect {
+    const [latest, ...others] = versions.toSorted((a, b) => b.timestamp - a.timestamp) as [Effect, ...Effect[]];
+    const [fast] = this.#setting.nodes;
+    const isClose = (one: Effect): boolean =>
+      one.node !== fast && latest.node !== fast && Math.abs(one.time - latest.time) < SKEW_MS;
+    return others.find((one) => isClose(one) && this.#tolerates('close timestamps', one)) ?? latest;
+  }
+
+  /** "A deletion wins over an `update`", if it has removed the document that the update has found. */
   #isUpdateOfDeleted(update: Effect): boolean {
-    const setsOf = ({ past }: Effect): Execution[] => [...past].filter(({ write }) => write.verb === 'sets');
-    const hasSeenDocument = (deletion: Effect): boolean =>
-      setsOf(update).every((set) => deletion.past.has(set) || this.#precedes(set, deletion));
-    const deletions = this.#effects.filter((one) => one.write.verb === 'deletes' && !isInLine(one, update));
-    return update.write.verb === 'updates' && deletions.some(hasSeenDocument);
-  }
-
-  // The rule `stays`.
-
-  #mustStay(version: Effect, field: string): boolean {
-    const changes = this.#effects.filter(({ assigned, removed }) => field in assigned || removed.includes(field));
-    const later = changes.filter((other) => this.#precedes(version, other));
-    if (this.#isSkipped(version, field) || changes.some(({ past }) => past.has(version))) return false;
-    if (later.some(({ removed }) => removed.includes(field)) || this.#isUpdateOfDeleted(version)) return false;
-    // Its own node's expiry counts, and a concurrent one can only extend that. A document without one takes any.
-    const own = this.#latestExpiries(this.#effects.filter((one) => isInLine(one, version)));
-    // A renewal does not bring back a field that had expired before it, while a concurrent write kept the key.
-    const isLate = ({ past, found }: Effect): boolean =>
-      hasPassed(version) && past.has(version) && !(field in found.fields);
-    const lasting = own.filter((one) => !hasPassed(one) && !isLate(one));
-    const isRenewed = lasting.some((one) => one.past.has(version) && !this.#isOverruled(one));
-    if (isRenewed) return true;
-    const mayHaveEnded = this.#effects.some(
-      (one) => hasPassed(one) && (this.#precedes(version, one) || lasting.every((other) => this.#yields(other, one))),
-    );
-    return !mayHaveEnded && later.every((other) => this.#precedes(other, version));
-  }
-
-  /** Whether an expiry may give way to another. */
-  #yields(expiry: Effect, other: Effect): boolean {
-    const isNone = expiry.write.verb === 'sets' && expiry.ttl === 'never' && this.#history.setting.type !== 'register';
-    return (isNone && !expiry.past.has(other)) || this.#precedes(expiry, other);
-  }
-
-  /** A later expiry replaces a renewal. The renewal of a register also ends with the value that it has found. */
-  #isOverruled(renewal: Effect): boolean {
-    return this.#effects.some((other) => other.ttl !== undefined && this.#precedes(renewal, other));
-  }
-
-  #latestExpiries(effects: readonly Effect[]): Effect[] {
-    const changes = effects.filter(({ ttl, removed }) => ttl !== undefined || removed.includes('state'));
-    return changes.filter((one) => one.ttl !== undefined && !changes.some(({ past }) => past.has(one)));
-  }
-
-  // The rules `expires` and `is new`.
-
-  get #mustExpire(): boolean {
-    return !this.#effects.some(
-      (one) => isPermanent(one) || this.#missesOwnDeletion(one) || this.#findsOnlyDeleted(one),
-    );
-  }
-
-  /** Whether a write follows a deletion, and has found no expiry and nothing that stays. It may have begun a new life. */
-  #findsOnlyDeleted({ found, past, write }: Effect): boolean {
-    const deletions = this.#effects.filter((one) => one.write.verb === 'deletes');
-    const isDeleted = (one: Execution): boolean =>
-      !['sets', 'increments'].includes(one.write.verb) || deletions.some((deletion) => deletion.past.has(one));
-    const followsDeletion = deletions.some((one) => past.has(one));
-    return (
-      ['increments', 'updates'].includes(write.verb) &&
-      found.ttl === 'never' &&
-      followsDeletion &&
-      [...past].every(isDeleted)
-    );
-  }
-
-  /** Whether its client has deleted the key before, and its node had no execution of that deletion. */
-  #missesOwnDeletion({ attempt, past, write }: Effect): boolean {
-    return this.#effects.some(
-      (one) =>
-        one.write.verb === 'deletes' &&
-        one.write.client === write.client &&
-        one.attempt < attempt &&
-        ![...past].some(({ name }) => name === one.name),
-    );
-  }
-
-  get #isNew(): boolean {
-    const timed = this.#effects.filter(({ ttl }) => ttl !== undefined && ttl !== 'never');
-    const isCreation = (one: Effect): boolean =>
-      (isPermanent(one) &&
-        one.found.ttl === undefined &&
-        [...one.past].some(({ write }) => write.verb === 'deletes')) ||
-      (one.write.verb === 'increments' && this.#missesOwnDeletion(one) && timed.every(isEnded));
-    const isDeleted = (one: Effect): boolean =>
-      this.#effects.some((other) => other.write.verb === 'deletes' && this.#precedes(one, other));
-    // A duplicate of an earlier deletion ends no life.
-    const isEnded = (one: Effect): boolean =>
-      this.#effects.some(
-        (other) => other.write.verb === 'deletes' && this.#precedes(one, other) && !this.#precedes(other, one),
+    if (update.verb !== 'updates') return false;
+    const sets = this.#effects.filter((one) => (one.verb === 'sets' || one.isCreation) && update.past.has(one));
+    // After its own deletion, a client can update only a document that exists again.
+    const existsAgain = (deletion: Effect): boolean =>
+      this.#order.isOwnEarlier(deletion, update) &&
+      this.#effects.some((one) =>
+        one.verb === 'sets'
+          ? !this.#isDeleted(one)
+          : one.verb === 'increments' && update.past.has(one) && this.#order.isOwnEarlier(deletion, one),
       );
-    const isBefore = (other: Effect, one: Effect): boolean =>
-      one.past.has(other) ||
-      (other.write.client === one.write.client &&
-        other.attempt < one.attempt &&
-        (one.write.verb === 'sets' ? !this.#precedes(one, other) : isEnded(other)));
-    return this.#effects.some(
-      (one) => isCreation(one) && !isDeleted(one) && timed.every((other) => isBefore(other, one)),
+    const isConcurrent = (one: Effect): boolean => !update.past.has(one) && !existsAgain(one);
+    const deletions = this.#deletions.filter((one) => isConcurrent(one) && sets.every((set) => this.#ends(one, set)));
+    if (deletions.length === 0) return false;
+    const lacksSet = deletions.every(({ past }) => sets.some((set) => !past.has(set)));
+    return !(lacksSet && this.#tolerates('fragment', update));
+  }
+
+  get #deletions(): Effect[] {
+    return this.#effects.filter(({ verb }) => verb === 'deletes');
+  }
+
+  #ends(deletion: Effect, one: Effect): boolean {
+    return deletion.past.has(one) || this.#supersedes(deletion, one);
+  }
+
+  // Increments.
+
+  /** A removal takes only the increments that it has seen. */
+  #increments(): Effect[] {
+    const removals = this.#effects.filter(({ verb, isCreation }) => ['sets', 'deletes'].includes(verb) || isCreation);
+    return this.#effects.filter((one) => one.verb === 'increments' && !removals.some(({ past }) => past.has(one)));
+  }
+
+  /** "The later write is undone": "its amount is subtracted", which leaves the field. */
+  #isDuplicate(one: Effect): boolean {
+    const timeOf = ({ write, time, timestamp }: Effect): number => (write.id === undefined ? time : timestamp);
+    return this.#order.executionsOf(one).some((twin) => timeOf(twin) < timeOf(one));
+  }
+
+  // Deadlines.
+
+  /** Those that no other has replaced. A life that was deleted again has no effect on the survivors of an earlier one. */
+  #deadlines(): Effect[] {
+    const all = this.#effects.filter(({ ttl }) => ttl !== undefined);
+    const isLater = (one: Effect): boolean =>
+      all.some((other) => endOf(one) > endOf(other) && (one.ttl !== other.ttl || hasPassed(other, this.#now)));
+    const replaces = (other: Effect, one: Effect): boolean =>
+      other.past.has(one)
+        ? sharesLife(one, other) || !this.#isDeleted(other)
+        : this.#supersedes(other, one) && !(isLater(one) && this.#tolerates('later deadline', one));
+    return all.filter((one) => !all.some((other) => replaces(other, one)));
+  }
+
+  /** "An expired key does not come back when a region reconnects", unless another region has extended this life. */
+  #hasExpired(write: Effect, deadlines: readonly Effect[]): boolean {
+    const own = deadlines.filter((one) => sharesLife(one, write) || one.past.has(write));
+    const lasting = own.filter((one) => !hasPassed(one, this.#now));
+    if (lasting.length === 0) return own.length > 0;
+    // Its node may have removed it before a renewal of a twin, or of a concurrent creation, has arrived.
+    const missesIt = ({ past, lives, found, time }: Effect): boolean =>
+      past.has(write)
+        ? hasPassed(write, time) && found.fields.state !== write.assigned.state
+        : !lives.some((life) => write.lives.includes(life));
+    return hasPassed(write, this.#now) && lasting.every(missesIt) && this.#tolerates('may have expired', write);
+  }
+
+  #isDeleted(one: Effect): boolean {
+    return this.#deletions.some((deletion) => this.#ends(deletion, one));
+  }
+
+  /** "The latest time wins", and "a write that survives a concurrent deletion keeps the key's expiry". */
+  #deadlineOf(content: readonly Effect[], deadlines: readonly Effect[]): Effect | undefined {
+    const isAnew = ({ verb, past }: Effect): boolean =>
+      verb === 'increments' && [...past].some(({ write }) => write.ttl !== undefined);
+    const lives = content.flatMap((one) => one.lives);
+    const isUnclear = (deadline: Effect): boolean =>
+      lives.some((life) => isAnew(life) && !sharesLife(life, deadline) && this.#tolerates('unclear life', life));
+    const current = deadlines.filter(
+      (one) => !content.some((write) => this.#isOfEarlierLife(one, write)) && !(one.ttl !== 'never' && isUnclear(one)),
     );
+    const undeleted = current.filter((one) => !this.#isDeleted(one));
+    const rivals =
+      undeleted.length > 0 ? undeleted : current.filter((one) => content.some((write) => sharesLife(one, write)));
+    const yields = (one: Effect): boolean =>
+      one.verb === 'sets' &&
+      one.ttl === 'never' &&
+      this.#setting.type !== 'register' &&
+      rivals.some((other) => other.ttl !== 'never' && areCreatedConcurrently(one, other)) &&
+      this.#tolerates('created concurrently', one);
+    return rivals.filter((one) => !yields(one)).toSorted((a, b) => endOf(b) - endOf(a) || 0)[0];
   }
 
-  // The rule `ends`.
-
-  /** The evidence is unclear if the order contradicts itself, or if a missing version may have expired. */
-  get #isClear(): boolean {
-    const isOdd = (one: Effect): boolean => hasPassed(one) || this.#order.has(`${one.name}<${one.name}`);
-    return !this.#effects.some(isOdd);
-  }
-
-  /** Whether another client has changed what one of several executions of a write has left. */
-  #hasChangedTwin({ name, write }: Effect): boolean {
-    const twins = this.#effects.filter((one) => one.name === name);
-    const isOfOther = (one: Effect): boolean => one.write.client !== write.client;
-    return twins.length > 1 && this.#effects.some((one) => isOfOther(one) && twins.some((twin) => one.past.has(twin)));
-  }
-
-  /** Whether a write did nothing until it was retried after the change, like an update that first found no document. */
-  #tookEffectAfter({ name }: Effect, change: Effect): boolean {
-    const attemptsOf = (write: string): number[] =>
-      this.#effects.flatMap((one) => (one.name === write ? one.attempt : []));
-    return Math.min(...attemptsOf(name)) > Math.min(...attemptsOf(change.name));
-  }
-
-  #mustEnd(version: Effect, field: string): boolean {
-    const { clients, setting } = this.#history;
-    const { writes } = clients.get(version.write.client)!;
-    const isRenewed = this.#effects.some(
-      ({ past, write }) => past.has(version) && write.verb !== 'deletes' && write.ttl,
-    );
-    return this.#effects.some((change) => {
-      const isRemoval = change.removed.includes(field) && change.write.verb !== 'increments';
-      if (!this.#precedes(version, change) || !(isRemoval || field in change.assigned)) return false;
-      if (this.#isSkipped(change, field) && !isRemoval) return false;
-      if (change.past.has(version)) return true;
-      if (isRenewed && !isRemoval) return false;
-      const isOwn = change.write.client === version.write.client;
-      const isLater = isOwn && writes.indexOf(version.name) < writes.indexOf(change.name);
-      if (isLater && this.#tookEffectAfter(version, change)) return false;
-      if (isLater) return isRemoval || !this.#hasChangedTwin(change);
-      const twin = this.#effects.find((one) => one.name === version.name && change.past.has(one));
-      if (twin === undefined || isRenewed || this.#isSkipped(twin, field)) return false;
-      // The first execution of a write without an id has no record, so a tombstone must show that it had no expiry.
-      return version.write.id !== undefined || (!setting.dropsTombstones && version.ttl === 'never');
-    });
+  /** "A key ends only at a time that somebody gave to this life of the key." */
+  #isOfEarlierLife(deadline: Effect, write: Effect): boolean {
+    if (deadline === write) return false;
+    // "An SDK client that deletes a key and writes it again gets a new key, also across a failover."
+    const isOwnUnseen = (one: Effect): boolean => this.#order.isOwnEarlier(one, write) && !write.past.has(one);
+    if (this.#deletions.some((one) => isOwnUnseen(one) && this.#ends(one, deadline))) return true;
+    if (sharesLife(deadline, write)) return false;
+    if (write.lives.some(({ time }) => hasPassed(deadline, time))) return true;
+    // A `set` that survives belongs to the key that it merges with.
+    if (deadline.verb === 'sets' && !this.#isDeleted(deadline)) return false;
+    return write.lives.some(({ past }) => deadline.lives.every((life) => past.has(life)));
   }
 }
 
-function isPermanent({ ttl, write, found }: Effect): boolean {
-  return ttl === 'never' || (ttl === undefined && write.verb === 'increments' && found.ttl === undefined);
+/** "`set` writes every field", and an update "only the fields whose values differ at its node". */
+function writes({ verb, assigned, found }: Effect, field: string): boolean {
+  return field in assigned && (verb === 'sets' || found.fields[field] !== assigned[field]);
 }
 
-function hasPassed({ ttl, isOld }: Effect): boolean {
-  return ttl === 'seconds' && isOld;
+function removes({ verb, assigned }: Effect, field: string): boolean {
+  return verb === 'mutes' ? field === 'music' : (verb === 'sets' || verb === 'deletes') && !(field in assigned);
 }
 
-function isInLine(a: Execution, b: Execution): boolean {
-  return a === b || a.past.has(b) || b.past.has(a);
+function sharesLife(a: Effect, b: Effect): boolean {
+  return a.lives.some((life) => b.lives.some(({ name }) => name === life.name));
 }
 
-export function faultOf(history: History, outcome: Outcome): string | undefined {
-  const [shown] = outcome.shown as [Shown];
-  if (!outcome.shown.every((other) => isDeepStrictEqual(other, shown))) return 'the nodes differ';
-  if (!outcome.isSettled) return 'a repair is still due';
-  return new Model(history, outcome).faultOf(shown);
+function areCreatedConcurrently(a: Effect, b: Effect): boolean {
+  return !sharesLife(a, b) && a.lives.every((x) => b.lives.every((y) => !x.past.has(y) && !y.past.has(x)));
+}
+
+function endOf({ time, ttl = 'never' }: Effect): number {
+  return time + MS_OF[ttl];
+}
+
+function hasPassed(deadline: Effect, time: number): boolean {
+  return endOf(deadline) <= time;
 }

@@ -52,6 +52,13 @@ export interface Setting {
   readonly lostNode?: string;
 }
 
+/** The meetings of a history, and the repairs at its end, take less time than a ttl of seconds. */
+export const MS_OF: Record<Ttl, number> = { seconds: 30_000, 'an hour': 3_600_000, never: Infinity };
+/** The time that passes after each step, and in addition during a meeting or a wait. */
+export const PAUSE_MS = { step: 10, meeting: 400, wait: MS_OF.seconds + 6000 };
+/** The clock of the first node is ahead, so that a stale version there wins unless it is removed. */
+export const SKEW_MS = 900;
+
 const WRITE =
   /^(\w+) ((sets|updates|increments|mutes|deletes|renews|shortens|persists)(?: to)?(?: (the time|(?!for|with)\w+))?(?: for (an hour|seconds))?)( with an id)?(?:, resent to (\w+)|(, unanswered))?$/;
 const TTL_OF: Partial<Record<Verb, Ttl>> = { sets: 'never', renews: 'an hour', shortens: 'seconds', persists: 'never' };

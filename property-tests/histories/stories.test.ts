@@ -1,8 +1,9 @@
 /** For each condition of src/store/features/ids/repairs/supersession.ts, the shortest history that needs it. */
 import { expect, it } from 'vitest';
 import { play } from './cluster.js';
-import { failureOf } from './enumeration.js';
+import { History } from './history.js';
 import type { Setting } from './steps.js';
+import { verdictOf } from './verdict.js';
 
 const THREE = ['us', 'eu', 'ap'];
 const REGISTER: Setting = { type: 'register', nodes: ['us', 'eu'] };
@@ -294,9 +295,10 @@ const STORIES: readonly (readonly [string, Setting, string, string])[] = [
 
 it.each(STORIES)('%s', (_, setting, story, expected) => {
   const steps = story.split('. ');
-  for (const { fields, ttl } of play(setting, steps).shown)
+  const outcome = play(setting, steps);
+  for (const { fields, ttl } of outcome.shown)
     expect(ttl === undefined ? 'nothing' : `${Object.values(fields).join(' ')}, ${ttl}`).toBe(expected);
-  expect(failureOf(setting, steps)).toBeUndefined();
+  expect(verdictOf(new History(setting, steps), outcome).fault).toBeUndefined();
 });
 
 it('lapsed lease', () => {
