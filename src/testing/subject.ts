@@ -100,8 +100,8 @@ export interface OnStore<Op> {
   deletionOps(store: Engine, key: string): readonly RecordedOp<Op>[];
   /** Whether the key should exist, given the model's `value` and the events that led to it. */
   exists(this: void, value: unknown, events: readonly Event<Op>[]): boolean;
-  /** When a key with these events expires, in milliseconds since 1970, or NEVER. If omitted, keys never expire. */
-  expiresAt?(this: void, events: readonly Event<Op>[]): number;
+  /** For a type that stores its own expiry: when a key with these events may expire, in milliseconds since 1970, or NEVER. */
+  allowedDeadlines?(this: void, events: readonly Event<Op>[]): readonly number[];
   /** Names of the kinds of operations. Each world omits some kinds. */
   readonly kinds: readonly string[];
   /**

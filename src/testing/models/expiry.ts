@@ -41,7 +41,7 @@ export function lastExpiryOp({ replica: { cells, self, slots } }: Engine, key: s
 }
 
 /** The expected expiry: the latest time among the changes that no later change has replaced. */
-function expiryModel(events: readonly Event<ExpiryOp>[]): number {
+export function expiryModel(events: readonly Event<ExpiryOp>[]): number {
   // A change survives unless the author of another change had observed it.
   const drops = events.filter(({ op }) => op.dropsKept === true);
   const overwrites = events.filter(({ op }) => op.dropsKept !== true);
@@ -73,7 +73,7 @@ const onStore: OnStore<ExpiryOp> = {
   value: () => undefined,
   deletionOps: () => [REMOVE_EXPIRY],
   exists: () => false,
-  expiresAt: expiryModel,
+  allowedDeadlines: (events) => [expiryModel(events)],
   kinds: ['expire'],
   /** Sets a random expiry, and returns the operations to add to the history. */
   performRandom({ store, random }, key) {

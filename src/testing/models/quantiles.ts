@@ -1,7 +1,8 @@
 /**
  * Model of the type `quantiles`, a DDSketch. The model sorts all values that no clear has removed, and picks the exact
  * quantile. The real sketch only counts values per bucket, so the model then rounds its result in the same way: `keyOf`
- * finds the bucket of a value, and `valueOf` returns the value that represents the bucket.
+ * finds the bucket of a value, and `valueOf` returns the value that represents the bucket. Both are the product's, so
+ * the model accepts their result only within the error that the manual promises.
  */
 import { keyOf, valueOf } from '../../crdt/sketches/ddsketch.js';
 import * as type from '../../crdt/sketches/quantiles.js';
@@ -13,6 +14,9 @@ import { remainingWrites, sketchReference } from './sketch.js';
 export type QuantilesOp =
   /** Adds a value `n` times. */
   { readonly kind: 'measure'; readonly value: number; readonly n: number } | { readonly kind: 'clear' };
+
+/** From the manual: the relative error of an estimate, and the size below which a value counts as zero. */
+const [MAX_ERROR, SMALLEST] = [0.01, 1e-9];
 
 /** The quantiles that are compared. */
 const QUANTILES = [0, 0.25, 0.5, 0.9, 1];
@@ -41,7 +45,8 @@ function quantilesOf(
     const exact = values[rank] as number;
     // Do not round the minimum and the maximum, because the sketch stores them exactly.
     if (rank === 0 || rank === values.length - 1) return exact;
-    return Math.min(max, Math.max(min, valueOf(keyOf(exact))));
+    const rounded = Math.min(max, Math.max(min, valueOf(keyOf(exact))));
+    return Math.abs(rounded - exact) <= Math.abs(exact) * MAX_ERROR + SMALLEST ? rounded : exact;
   });
   return { count: values.length, sum: sums.reduce((sum, own) => sum + own, 0), min, max, shown };
 }

@@ -221,9 +221,3 @@ export function shownValues(entries: readonly Entry[], order: ActorOrder): Value
       return typeof value === 'number' ? value + sumOf(entry) : value;
     });
 }
-
-/** The entry that an increment has left. The model of the value runs first, and knows the order of the actors. */
-export function entryOf(event: Event<RegisterOp>, events: readonly Event<RegisterOp>[]): Entry {
-  if (!ENTRY_OF_INCREMENT.has(event)) survivingEntries([...seenBy(event, events), event], () => 0);
-  return ENTRY_OF_INCREMENT.get(event) as Entry;
-}

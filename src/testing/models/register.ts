@@ -6,7 +6,8 @@ import * as type from '../../crdt/register/register.js';
 import { type Dotted, has, observedRemoveReference } from '../reference-type.js';
 import { lastOwnDot, type OnStore, type RecordedOp, type Scene, type Subject } from '../subject.js';
 import { LONGEST_MS } from './expiry.js';
-import { expiryTimeOf } from './register-expiry.js';
+import { allowedDeadlines } from './register-expiry.js';
+import { REGISTER_FAULTS } from './register-faults.js';
 import {
   type Entry,
   entryAfter,
@@ -153,7 +154,7 @@ const onStore: OnStore<RegisterOp> = {
   value: (store, key) => store.register(key).values(),
   deletionOps: () => [{ op: { kind: 'delete' } }],
   exists: (values) => (values as unknown[]).length > 0,
-  expiresAt: expiryTimeOf,
+  allowedDeadlines: (events) => allowedDeadlines(events, Object.values(REGISTER_FAULTS)),
   kinds: ['assign', 'remove', 'expire', 'increment'],
   performRandom,
   /** If the store's background work has written to this key at `dot`, it has deleted an expired value. */

@@ -32,11 +32,15 @@ export function memberModel(events: readonly Event<SortedOp>[], order: ActorOrde
 
 /** Applies concurrent `set` operations one after the other, as a single server would. */
 function scoreAfter(sets: (Extract<SortedOp, { kind: 'set' }> & { actor: number })[], order: ActorOrder): number {
-  const timeOf = ({ time, bound }: (typeof sets)[number]): number => Math.abs(type.boundedTime(time, bound));
   let result: number | undefined;
-  for (const { score, bound } of sets.sort((a, b) => timeOf(a) - timeOf(b) || order(a.actor, b.actor)))
+  for (const { score, bound } of sets.sort((a, b) => a.time - b.time || order(a.actor, b.actor)))
     result = bound === undefined ? score : (bound === 'highest' ? Math.max : Math.min)(result ?? score, score);
   return result ?? 0;
+}
+
+/** The timestamp that a write gets at this time of the clock. One with a bound may get the next tick. */
+function timestampOf(time: number, bound: type.Bound | undefined): number {
+  return Math.abs(type.boundedTime(time, bound));
 }
 
 const BOUNDS = [undefined, 'highest', 'lowest'] as const;
@@ -79,14 +83,9 @@ export const sortedSubject: Subject<SortedOp> = {
   draw(random) {
     const dice = random.below(100);
     if (dice < 50) return { kind: 'increment', n: random.pick([1, 2, 5, -3, 0, 0.5]) };
-    if (dice < 80)
-      return {
-        kind: 'set',
-        time: random.between(2, 6),
-        score: random.pick([10, 20, 0, -7, 2.5]),
-        bound: random.pick(BOUNDS),
-      };
-    return { kind: 'remove' };
+    if (dice >= 80) return { kind: 'remove' };
+    const [time, score, bound] = [random.between(2, 6), random.pick([10, 20, 0, -7, 2.5]), random.pick(BOUNDS)];
+    return { kind: 'set', time: timestampOf(time, bound), score, bound };
   },
   perform(slots, head, self, dot, op) {
     // As in the real handle, `hasDroppedSums` tells `add` that a tombstone of this member may have been dropped.
@@ -137,7 +136,7 @@ function performRandom({ store, random, elements, allows }: Scene, key: string):
     const bound = random.pick(BOUNDS);
     if (bound === undefined) sorted.set(element, score);
     else store.elements(type.sorted.tag, spanOf(key)).setScore(spanOf(element), score, bound);
-    return [{ op: { kind: 'set', time: store.replica.clock.last, score, bound }, element }];
+    return [{ op: { kind: 'set', time: timestampOf(store.replica.clock.last, bound), score, bound }, element }];
   }
   if (!allows('increment')) return [];
   const n = random.pick([0, 1, 2, -3, 0.5]);

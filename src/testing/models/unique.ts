@@ -2,6 +2,8 @@
  * Model of the type `unique`, a HyperLogLog sketch that counts distinct elements. The hash of an element selects one
  * register of the sketch, and yields a *rank*. Each register keeps the highest rank among the elements that no clear
  * has removed. Adding an element that raises no register is a no-op, and is not recorded as an operation.
+ *
+ * The hash and the estimate are the product's, so the model accepts their result only near the true number.
  */
 import { indexOf, entryOf, entryWith, rankOf, Registers } from '../../crdt/sketches/hyperloglog.js';
 import * as type from '../../crdt/sketches/unique.js';
@@ -24,20 +26,26 @@ export function elementNamed(n: number): string {
   return `caller ${n}`;
 }
 
+/** Twice the error that the manual promises for 95 of 100 estimates. */
+const MAX_ERROR = 0.032;
+
 /** Caches `entryOf` by element number. An *entry* packs the element's register index and rank into one number. */
 const ENTRIES: number[] = [];
 
 function estimateOf(writes: readonly Event<Extract<UniqueOp, { kind: 'note' }>>[]): number {
   const ranks = new Map<number, number>();
+  const distinct = new Set<number>();
   for (const { op } of writes) {
     for (let n = op.first; n < op.first + op.count; n++) {
+      distinct.add(n);
       const entry = (ENTRIES[n] ??= entryOf(elementNamed(n)));
       ranks.set(indexOf(entry), Math.max(ranks.get(indexOf(entry)) ?? 0, rankOf(entry)));
     }
   }
   const registers = new Registers();
   for (const [index, rank] of ranks) registers.raise(entryWith(index, rank));
-  return registers.estimate();
+  const estimate = registers.estimate();
+  return Math.abs(estimate - distinct.size) <= Math.ceil(distinct.size * MAX_ERROR) ? estimate : distinct.size;
 }
 
 /**

@@ -178,7 +178,10 @@ const onStore: OnStore<WindowOp> = {
     const keep = random.chance(85) ? 60 : random.pick([30, 90]);
     const existingKeep = inspector.keep(store, key);
     const start = Math.floor(at / BUCKET_MS) * BUCKET_MS;
-    const limits = inspector.expiryLimits(store, key, start);
+    // The store chooses when it drops old buckets, but the manual promises to keep those of the retention.
+    const { own, others } = inspector.expiryLimits(store, key, start);
+    const oldestKept = inspector.wall(store) - (existingKeep ?? keep);
+    const limits = { own: Math.min(own, oldestKept), others: Math.min(others, oldestKept) };
     const add = (declared: number | undefined): void => store.window(key, windowOptions(declared)).add(n, at);
     // Normally `declared` is `keep`. If the window already has another retention, `checkedSetting` verifies that
     // `add(keep)` is refused, and returns undefined, so that the real add uses the window's retention.

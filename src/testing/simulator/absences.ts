@@ -5,10 +5,9 @@
  * An absence cuts some nodes off from the others for many times `downAfterMs`, while both sides write to the same
  * names. The links break and return one by one, so for a while only a third node reaches the absent ones.
  */
-import type { ExpiryOp } from '../models/expiry.js';
+import { expiryModel, type ExpiryOp } from '../models/expiry.js';
 import { type Event, unobserved } from '../models/event.js';
 import type { Random } from '../random.js';
-import { onStoreOf } from '../subjects.js';
 import type { History, Operation } from './history.js';
 import type { Network } from './network.js';
 import type { Bias, Fault, Plan } from './plan.js';
@@ -90,7 +89,7 @@ export class Absences {
     // Restoring the expiry that a deletion has kept removes nothing, and nor does dropping it beside another.
     if ((op as ExpiryOp).time > 0 || (op as ExpiryOp).dropsKept === true) return undefined;
     const isIn = (vector: readonly number[]) => (event: Event<unknown>) => event.dot <= (vector[event.actor] ?? 0);
-    const expiresAt = onStoreOf(type).expiresAt?.(history.eventsOn(type, key).filter(isIn(context))) as number;
+    const expiresAt = expiryModel(history.eventsOn(type, key).filter(isIn(context)) as Event<ExpiryOp>[]);
     const events = history.eventsOn('counter', key).filter(isIn(context));
     const isIncrement = ({ op }: Event<unknown>): boolean => (op as { kind: string }).kind === 'increment';
     const resets = events.filter((event) => !isIncrement(event));

@@ -91,6 +91,7 @@ export function checkAcknowledged(process: Process, processes: readonly Process[
 interface ExpectedKey {
   readonly type: TypeName;
   readonly expected: unknown;
+  readonly deadlines: readonly number[];
 }
 
 /** P1: compares the values, the list of keys and the type conflicts of one replica with those of the models. */
@@ -129,13 +130,13 @@ class ReplicaCheck {
       if (!isDeepStrictEqual(shown, expected))
         return `P1: ${title} shows ${type} ${name} = ${text(shown)}; the model has ${text(expected)}`;
       if (!exists) continue;
-      const expiresAt = this.#expectedExpiry(type, name);
-      if (expiresAt !== NEVER) this.#process.hasExpiringKeys = true;
-      if (!this.#hasExpired(plan, type, name, expiresAt))
-        live.set(name, [...(live.get(name) ?? []), { type, expected }]);
+      const deadlines = this.#allowedDeadlines(type, name);
+      if (deadlines.some((time) => time !== NEVER)) this.#process.hasExpiringKeys = true;
+      if (this.#hasExpired(plan, type, name, deadlines)) continue;
+      live.set(name, [...(live.get(name) ?? []), { type, expected, deadlines }]);
     }
     let problem = this.#checkListing(live);
-    for (const { name } of plan.keys) problem ??= this.#checkName(name, live.get(name) ?? []);
+    for (const { name } of plan.keys) problem ??= this.#checkName(plan, name, live.get(name) ?? []);
     return problem;
   }
 
@@ -152,7 +153,7 @@ class ReplicaCheck {
    * Checks the type and value that the public API returns for a name. If the name exists with several types, readers
    * must see the register or, without a register, the type with the lowest numeric tag.
    */
-  #checkName(name: string, keys: readonly ExpectedKey[]): string | undefined {
+  #checkName(plan: Plan, name: string, keys: readonly ExpectedKey[]): string | undefined {
     const { store, title } = this.#process;
     const rank = ({ type }: ExpectedKey): number => (type === 'register' ? 0 : tagOf(type));
     const [winner] = keys.toSorted((a, b) => rank(a) - rank(b));
@@ -161,29 +162,34 @@ class ReplicaCheck {
     const isContested = keys.length > 1;
     if (store.conflicts.has(name) !== isContested) return `P1: ${title} reports a wrong conflict over ${name}`;
     if (winner === undefined) return undefined;
-    const { type, expected } = winner;
+    const { type, expected, deadlines } = winner;
+    const deadline = Math.min(NEVER, store.replica.expiryIndex.clock.now() + (store.ttl(name) as number));
+    // After a clock has jumped, a key's time to live no longer tells its deadline.
+    if (!deadlines.includes(deadline) && !hasClockFaults(plan))
+      return `P1: ${title} lets ${type} ${name} expire at ${deadline}; the model allows ${text(deadlines)}`;
     const shown = onStoreOf(type).value(store, name, expected);
     if (isDeepStrictEqual(shown, expected)) return undefined;
     return `P1: a reader at ${title} sees ${type} ${name} = ${text(shown)}, not ${text(expected)} (${store.dot})`;
   }
 
-  /** The time at which the key expires according to the model, or NEVER. */
-  #expectedExpiry(type: TypeName, name: string): number {
+  /** The times at which the key may expire according to the model, or NEVER. */
+  #allowedDeadlines(type: TypeName, name: string): readonly number[] {
     // A register contains its expiry. Other types have a cell of the type `expiry` under the same name.
-    const source = onStoreOf(type).expiresAt === undefined ? 'expiry' : type;
+    const source = onStoreOf(type).allowedDeadlines === undefined ? 'expiry' : type;
     const events = this.#cells.get(`${source} ${name}`)?.flatMap((cell) => this.#visibleEvents(cell)) ?? [];
-    return onStoreOf(source).expiresAt?.(events) ?? NEVER;
+    return onStoreOf(source).allowedDeadlines?.(events) ?? [NEVER];
   }
 
   /** Whether the key has expired by the replica's clock. */
-  #hasExpired({ faults }: Plan, type: TypeName, name: string, expiresAt: number): boolean {
+  #hasExpired(plan: Plan, type: TypeName, name: string, deadlines: readonly number[]): boolean {
     const { store } = this.#process;
-    if (expiresAt === NEVER) return false;
+    if (deadlines.every((time) => time === NEVER)) return false;
+    const isHidden = !this.#process.release.isLive(store, type, name);
     // After its clock jumps back, a replica needs a moment to show expired keys again. The clock then does not predict
     // whether a key is visible, so accept the replica's own answer in simulations with clock faults.
-    if (faults.has('clock jump') || faults.has('clock refused'))
-      return !this.#process.release.isLive(store, type, name);
-    return expiresAt <= store.replica.expiryIndex.clock.now();
+    if (hasClockFaults(plan)) return isHidden;
+    const hasPassed = (time: number): boolean => time <= store.replica.expiryIndex.clock.now();
+    return isHidden ? deadlines.some(hasPassed) : deadlines.every(hasPassed);
   }
 
   /** The value of a key according to the model, and whether the key exists. */
@@ -224,6 +230,10 @@ class ReplicaCheck {
   #visibleEvents(cell: CellHistory): Event<unknown>[] {
     return cell.events.filter(({ actor, dot }) => dot <= (this.#seen[actor] ?? 0));
   }
+}
+
+function hasClockFaults({ faults }: Plan): boolean {
+  return faults.has('clock jump') || faults.has('clock refused');
 }
 
 function tagOf(type: TypeName): number {
