@@ -30,6 +30,7 @@ export const SUITES: Readonly<Record<string, readonly string[]>> = {
     'test/node/assembly/objects.test', // minio, boto3
     'test/node/frontends/redis/beside-redis.test', // redis-server 8
     'test/node/frontends/redis/cluster-clients.test', // redis-cli, redis-py
+    'test/node/frontends/redis/lives-beside-redis.test', // redis-server 8
     'test/node/frontends/redis/other-queues.test', // Celery, Sidekiq
     'test/node/memory/connection-limit.test', // further loopback addresses
     'test/node/storage/lone-node.test', // mkfifo

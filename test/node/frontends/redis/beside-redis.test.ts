@@ -1,28 +1,11 @@
 /** Sends the same random commands to a node and to `redis-server`, and compares all replies and the final data. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { type AddressInfo, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { seeds } from '../../../../property-tests/runs.js';
 import { aNode, urlOf } from '../../nodes.js';
 import { LUA_ARGUMENTS, LUA_CASES } from './lua-cases.js';
 import { randomCommands } from './random-commands.js';
 import { RawClient, type Reply, requestOf } from './raw-client.js';
-
-async function aRedis(): Promise<RawClient> {
-  const free = createServer().listen(0, '127.0.0.1');
-  await once(free, 'listening');
-  const { port } = free.address() as AddressInfo;
-  await once(free.close(), 'close');
-  const server = spawn('redis-server', ['--bind', '127.0.0.1', '--port', `${port}`, '--save', ''], {
-    cwd: tmpdir(),
-    stdio: 'ignore',
-  });
-  onTestFinished(() => void server.kill());
-  await once(server, 'spawn');
-  return vi.waitFor(() => RawClient.open(`redis://127.0.0.1:${port}`));
-}
+import { aRedis } from './redis-server.js';
 
 /** Removes what Redis leaves open: the order of sets and hashes, and the wording of errors. */
 function comparable([name = '']: readonly string[], reply: Reply): unknown {
