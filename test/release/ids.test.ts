@@ -73,8 +73,7 @@ it('in each pair of releases and interfaces, also while the regions are cut apar
     return keys.filter((_, i) => values[i] !== 5);
   };
   await expect.poll(() => Promise.all([old, present].map(wrong))).toEqual([[], []]);
-  // Either receipt decides, although one of them was a duplicate.
-  expect([await present.send.http('scoped', 5, scope), await present.send.http('scoped', 6, scope)]).toEqual([
-    204, 422,
-  ]);
+  // Writes with one scope are the same, whatever their amounts.
+  for (const n of [5, 6]) expect(await present.send.http('scoped', n, scope)).toBe(204);
+  expect(await wrong(present)).toEqual([]);
 });

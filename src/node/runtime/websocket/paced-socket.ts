@@ -2,7 +2,7 @@
  * A WebSocket that emits one message, ping or pong per turn of the event loop, unless message-pace.ts allows more. Other
  * events, such as the close, keep their place behind them.
  *
- * The option `allowSynchronousEvents` of ws cannot be changed while a socket is open, and its turns never come under an
+ * The option "allowSynchronousEvents" of ws cannot be changed while a socket is open, and its turns never come under an
  * application's fake timers.
  */
 import { WebSocket } from 'ws';
