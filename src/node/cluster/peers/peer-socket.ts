@@ -5,6 +5,8 @@ export const PEER_SOCKET = {
    * closed; the default of 30 seconds would delay that if the peer is gone.
    */
   closeTimeout: 2_000,
+  /** The signals of a busy peer are pings. They pile up while this node stalls, and ws answers them all at once. */
+  maxPendingAutoPongs: 1000,
 } as const;
 
 /**

@@ -310,7 +310,8 @@ export class Room {
   }
 
   #handleClose(editor: Editor, code: number): void {
-    this.#editors.delete(editor);
+    // `release` may have handled a close whose event was still waiting behind messages.
+    if (!this.#editors.delete(editor)) return;
     this.#firstMissedClocks.delete(editor);
     this.#stateRequests.delete(editor);
     const { timers, graceMs, guard, isStopping } = this.#options;

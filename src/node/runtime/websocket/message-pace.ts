@@ -45,6 +45,7 @@ export class MessagePace {
   /** Calls `receive` with each message. If `receive` pauses the socket, the next message waits for a later turn. */
   listen(paced: WebSocket, receive: (data: RawData) => void): void {
     const socket = paced as PacedSocket;
+    socket.isTrusted = true;
     socket.on('message', (data) => {
       const start = performance.now();
       if (this.#usedMs.size === 0) {

@@ -14,6 +14,9 @@ const BACKLOG_BYTES = 1 << 16;
 /** Approximate memory for an event, besides its content. */
 const EVENT_BYTES = 256;
 
+/** ws parses a whole read at once, whose short messages can take thirty times its size. */
+const MAX_WAITING = 1000;
+
 interface WaitingEvent {
   readonly name: string | symbol;
   readonly values: readonly unknown[];
@@ -24,6 +27,10 @@ interface WaitingEvent {
 export class PacedSocket extends WebSocket {
   /** Whether the next event may follow in the same turn. */
   mayContinue = false;
+  /** Whether one read may have any number of messages. Otherwise, too many end the connection. */
+  isTrusted = false;
+  #waiting = 0;
+  #hasOverflowed = false;
   #first: WaitingEvent | undefined;
   #last: WaitingEvent | undefined;
   #backlogBytes = 0;
@@ -32,11 +39,14 @@ export class PacedSocket extends WebSocket {
 
   override emit(name: string | symbol, ...values: unknown[]): boolean {
     const isPaced = PACED.has(name);
+    if (isPaced && !this.isTrusted && this.#waiting >= MAX_WAITING) this.#overflow();
+    if (isPaced && this.#hasOverflowed) return false;
     if (this.#first === undefined && (this.mayContinue || !isPaced)) return super.emit(name, ...values);
     const event = { name, values, bytes: EVENT_BYTES + (isPaced ? lengthOf(values[0]) : 0), next: undefined };
     if (this.#last === undefined) this.#first = event;
     else this.#last.next = event;
     this.#last = event;
+    this.#waiting++;
     this.#backlogBytes += event.bytes;
     if (this.#isFull) super.pause();
     this.#schedule();
@@ -62,6 +72,13 @@ export class PacedSocket extends WebSocket {
     return this.#backlogBytes >= BACKLOG_BYTES;
   }
 
+  #overflow(): void {
+    this.#hasOverflowed = true;
+    this.#first = this.#last = undefined;
+    this.#waiting = this.#backlogBytes = 0;
+    this.terminate();
+  }
+
   #schedule(): void {
     if (this.#isScheduled || this.#first === undefined) return;
     this.#isScheduled = true;
@@ -73,6 +90,7 @@ export class PacedSocket extends WebSocket {
       for (let event = this.#first; event !== undefined; event = this.mayContinue ? this.#first : undefined) {
         this.#first = event.next;
         if (event.next === undefined) this.#last = undefined;
+        this.#waiting--;
         this.#backlogBytes -= event.bytes;
         super.emit(event.name, ...event.values);
       }

@@ -13,10 +13,14 @@ import { CONTROL, FIN, FrameReader, LENGTH_16, MASK_BYTES, MASKED, OPCODE } from
 const [CONTINUATION, TEXT, BINARY] = [0, 1, 2];
 /** A multiple of MASK_BYTES, so that each part can keep the mask of its frame. */
 const FRAME_BYTES = 1 << 15;
+/** ws turns all frames of one chunk into objects, also if it is paused meanwhile. */
+const FRAMES_PER_CHUNK = 32;
 
 class Divider extends FrameReader {
   readonly #maxPayload: number;
+  readonly #deliver: (chunk: Buffer) => void;
   #output: Buffer[] = [];
+  #frames = 0;
   /** While a frame is divided: its mask, the first byte of the next header, and the bytes that follow the current part. */
   #mask: Buffer | undefined;
   #firstByte = 0;
@@ -24,19 +28,26 @@ class Divider extends FrameReader {
   /** What is missing of the current part. */
   #partBytes = 0;
 
-  constructor(maxPayload: number) {
+  constructor(maxPayload: number, deliver: (chunk: Buffer) => void) {
     super();
     this.#maxPayload = maxPayload;
+    this.#deliver = deliver;
   }
 
-  divide(bytes: Buffer): Buffer {
+  divide(bytes: Buffer): void {
     this.read(bytes);
+    this.#flush();
+  }
+
+  #flush(): void {
     const output = this.#output;
     this.#output = [];
-    return output.length === 1 ? (output[0] as Buffer) : Buffer.concat(output);
+    this.#frames = 0;
+    if (output.length > 0) this.#deliver(output.length === 1 ? (output[0] as Buffer) : Buffer.concat(output));
   }
 
   protected beginFrame(headerBytes: number, payloadBytes: number): void {
+    if (this.#frames++ === FRAMES_PER_CHUNK) this.#flush();
     const header = Buffer.from(this.header.subarray(0, headerBytes));
     const [first, second] = [header[0] as number, header[1] as number];
     header[0] = this.#firstByte = (first & OPCODE) === TEXT ? (first & ~OPCODE) | BINARY : first;
@@ -74,7 +85,6 @@ class Divider extends FrameReader {
  * @param maxPayload that of the WebSocket
  */
 export function withShortFrames(tcp: Socket, head: Buffer, maxPayload: number): Duplex {
-  const divider = new Divider(maxPayload);
   const stream = new Duplex({
     read: () => void tcp.resume(),
     writev(writes, done) {
@@ -88,12 +98,12 @@ export function withShortFrames(tcp: Socket, head: Buffer, maxPayload: number): 
       done(error);
     },
   });
-  const receive = (bytes: Buffer): void => {
-    if (!stream.push(divider.divide(bytes))) tcp.pause();
-  };
-  receive(head);
+  const divider = new Divider(maxPayload, (chunk) => {
+    if (!stream.push(chunk)) tcp.pause();
+  });
+  divider.divide(head);
   tcp.setTimeout(0).setNoDelay();
-  tcp.on('data', receive).on('end', () => stream.push(null));
+  tcp.on('data', (bytes: Buffer) => divider.divide(bytes)).on('end', () => stream.push(null));
   tcp.on('error', () => stream.destroy()).on('close', () => stream.destroy());
   if (!tcp.readable || !tcp.writable) stream.destroy();
   return stream;

@@ -1,7 +1,8 @@
 import { once } from 'node:events';
 import { Socket } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { WebSocket } from 'ws';
+import { WebSocket, WebSocketServer } from 'ws';
+import { CLIENT_PROTOCOL, encodeHello } from '../../../../src/protocol/request.js';
 import { LongMessagePace } from '../../../../src/node/runtime/websocket/unfinished-message.js';
 import { exposeGc } from '../../../../src/node/runtime/garbage-collector.js';
 import { silentLog } from '../../../../src/node/runtime/log.js';
@@ -56,6 +57,16 @@ async function bothEnds() {
   }
 }
 
+async function isCollected(object: WeakRef<object>): Promise<boolean> {
+  const gc = exposeGc();
+  for (let turns = 0; turns < 10; turns++) {
+    await nextTurn();
+    gc();
+    if (object.deref() === undefined) return true;
+  }
+  return false;
+}
+
 it('a broken connection keeps nothing of its unfinished message', async () => {
   const socket = await (async () => {
     const { editor, socket, tcp } = await bothEnds();
@@ -65,12 +76,7 @@ it('a broken connection keeps nothing of its unfinished message', async () => {
     await once(socket, 'close');
     return new WeakRef(socket);
   })();
-  const gc = exposeGc();
-  for (let turns = 0; turns < 10; turns++) {
-    await nextTurn();
-    gc();
-  }
-  expect(socket.deref() === undefined).toBe(true);
+  expect(await isCollected(socket)).toBe(true);
 });
 
 it('a message beyond the budget ends its connection as it arrives, before the next check', async () => {
@@ -99,4 +105,22 @@ it('a node survives if the end of a long message crosses its close', async () =>
   line.write(Buffer.alloc(10_000));
   await closed;
   expect(memory.status.released).toBe(1);
+});
+
+it.each(['/client', '/peer'])('nothing refers to a broken connection to %s', async (path) => {
+  let socket;
+  const { handleUpgrade } = WebSocketServer.prototype;
+  onTestFinished(() => void (WebSocketServer.prototype.handleUpgrade = handleUpgrade));
+  WebSocketServer.prototype.handleUpgrade = function (request, tcp, head, opened) {
+    handleUpgrade.call(this, request, tcp, head, (one) => ((socket = new WeakRef(one)), opened(one)));
+  };
+  const url = urlOf(await aNode());
+  const client = new WebSocket(url + path).on('error', () => undefined);
+  await once(client, 'open');
+  if (path === '/client')
+    client.send(encodeHello({ version: CLIENT_PROTOCOL, session: 's'.repeat(16), acked: 0, isResumed: false }));
+  await once(client, 'message');
+  client.terminate();
+  await once(socket.deref(), 'close');
+  expect(await isCollected(socket)).toBe(true);
 });
