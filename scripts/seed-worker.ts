@@ -1,5 +1,5 @@
 /** A worker process of seeds.ts: runs the seeds that it receives, one after another. */
-import type { Excuses } from '../property-tests/whole-nodes/excuses.js';
+import type { ExcuseCounts } from '../property-tests/whole-nodes/excuses.js';
 import type { Trials } from '../property-tests/whole-nodes/promises.js';
 import { breakNamed } from '../src/testing/simulator/breaks.js';
 import { type Failure, runSeed } from '../src/testing/simulator/run.js';
@@ -10,7 +10,7 @@ import type { Result, Worlds } from './seeds.js';
 const { breakage, previous, plan, lines } = JSON.parse(process.argv[2] as string) as Worlds;
 
 async function loadSimulator(): Promise<
-  (seed: number, statistics: Statistics, trials: Trials, excuses: Excuses) => Promise<Failure | undefined>
+  (seed: number, statistics: Statistics, trials: Trials, excuses: ExcuseCounts) => Promise<Failure | undefined>
 > {
   if (plan === undefined) {
     const options = {
@@ -34,7 +34,7 @@ const run = await loadSimulator();
 process.on('message', (seed: number) => {
   const statistics = newStatistics();
   const trials: Trials = new Map();
-  const excuses: Excuses = new Map();
+  const excuses: ExcuseCounts = new Map();
   void run(seed, statistics, trials, excuses).then((failure) =>
     process.send?.({ seed, statistics, trials, excuses, failure } satisfies Result),
   );

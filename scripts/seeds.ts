@@ -5,7 +5,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import type { Excuses } from '../property-tests/whole-nodes/excuses.js';
+import { addCounts, type ExcuseCounts } from '../property-tests/whole-nodes/excuses.js';
 import type { Plan } from '../property-tests/whole-nodes/plan.js';
 import { addTrials, type Trials } from '../property-tests/whole-nodes/promises.js';
 import type { Failure } from '../src/testing/index.js';
@@ -32,7 +32,7 @@ export interface Result {
   readonly seed: number;
   readonly statistics: Statistics;
   readonly trials: Trials;
-  readonly excuses: Excuses;
+  readonly excuses: ExcuseCounts;
   readonly failure: Failure | undefined;
 }
 
@@ -48,8 +48,7 @@ export interface Outcome {
   readonly statistics: Statistics;
   /** Empty unless whole nodes were simulated. */
   readonly trials: Trials;
-  /** The number of worlds in which each was used. */
-  readonly excuses: Excuses;
+  readonly excuses: ExcuseCounts;
   /** Ascending by seed. */
   readonly failures: readonly Failure[];
 }
@@ -104,8 +103,7 @@ export async function runSeeds(
   for (const result of counted) addStatistics(statistics, result.statistics);
   const trials: Trials = new Map();
   for (const result of counted) addTrials(trials, result.trials);
-  const excuses: Excuses = new Map();
-  for (const result of counted)
-    for (const name of result.excuses.keys()) excuses.set(name, (excuses.get(name) ?? 0) + 1);
+  const excuses: ExcuseCounts = new Map();
+  for (const result of counted) addCounts(excuses, result.excuses);
   return { statistics, trials, excuses, failures: counted.flatMap(({ failure }) => failure ?? []) };
 }

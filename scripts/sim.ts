@@ -83,7 +83,7 @@ if (failed !== undefined) {
   process.exitCode = 1;
 }
 if (plan !== undefined) console.log(`put to the test: ${describeTrials(trials)}`);
-if (plan !== undefined) console.log(`worlds with an excuse: ${describeExcuses(excuses)}`);
+if (plan !== undefined) console.log(describeExcuses(excuses));
 const isCampaign =
   plan !== undefined && Object.keys(plan).length === 0 && values.break === undefined && seeds >= CAMPAIGN_SEEDS;
 if (isCampaign && failed === undefined && untried(trials).length > 0) {

@@ -6,7 +6,7 @@ import { type Reply, replyAt, requestOf } from '../../test/node/frontends/redis/
 import { newOwner, type Owner } from './environment/event-loop.js';
 import { ANY_NODE, PORT } from './environment/network.js';
 import type { TcpSocket } from './environment/sockets.js';
-import { excuse } from './excuses.js';
+import { type Excuse, excuse } from './excuses.js';
 import { hasCode, urlOf, type World } from './world.js';
 
 const REDIS_TIMEOUT_MS = 15_000;
@@ -79,18 +79,21 @@ export async function outcomeOf(world: World, what: string, write: Promise<unkno
     if (!hasCode(error)) throw error;
     world.say(`${what}: ${error.code}${error.mayBeDone ? ', may be done' : ''}`);
     if (error.code === 'OUT_OF_MEMORY') world.noteTrial('write at a full node');
-    if (!isExplained(world, error, from)) throw new CheckFailed(`refuses: ${what}, for no reason: ${error.message}`);
+    if (!isExplained(world, what, error, from))
+      throw new CheckFailed(`refuses: ${what}, for no reason: ${error.message}`);
     return error.mayBeDone ? 'unknown' : 'refused';
   }
 }
 
 /** The workloads judge the first codes themselves. workloads/service.ts is stricter about which node a fault has struck. */
-function isExplained(world: World, { code, message }: MerganserError, from: number): boolean {
+function isExplained(world: World, what: string, { code, message }: MerganserError, from: number): boolean {
   const { incidents, plan } = world;
+  const isExcused = (name: Excuse, applies: boolean): boolean =>
+    excuse(world, name, `${what}, sent at ${from.toFixed(1)}`, applies);
   if (['INSUFFICIENT_RIGHTS', 'NOT_FOUND'].includes(code)) return true;
-  if (code === 'OUT_OF_MEMORY') return excuse(world, 'full', world.mayHaveBeenFull(from));
+  if (code === 'OUT_OF_MEMORY') return isExcused('full', world.mayHaveBeenFull(from));
   // The node with the client's earlier write may have been lost long ago.
-  if (code === 'WRITES_MISSING') return world.faults.length > 0;
+  if (code === 'WRITES_MISSING') return isExcused('interrupted write', world.faults.length > 0);
   // A machine that loses power closes no connection, so an idle client learns of it only from its heartbeat.
   const graceMs = code === 'TIMEOUT' && incidents.hasCrashSince(from - SILENCE_MS) ? SILENCE_MS : MAX_BACKOFF_MS;
   const isUnsettled = world.wasUnsettled({ from: from - graceMs, until: Infinity });
@@ -98,17 +101,17 @@ function isExplained(world: World, { code, message }: MerganserError, from: numb
     (code === 'NO_SECOND_COPY' && plan.partitions > 1 && plan.copies === 1) ||
     ((code === 'TOO_FEW_REGIONS' || /^durable.* needs /.test(message)) &&
       (isUnsettled || world.faults.some((kind) => /leave|destroy|ambush/.test(kind))));
-  if (excuse(world, 'too few copies', lacksCopies)) return true;
-  if (code === 'DISK_FAILED') return excuse(world, 'failed disk', incidents.since(from, 'disk').length > 0);
+  if (isExcused('too few copies', lacksCopies)) return true;
+  if (code === 'DISK_FAILED') return isExcused('failed disk', incidents.since(from, 'disk').length > 0);
   // A partition that was reset lacks the sessions, and waits a moment for them.
   const isReset = world.emptiedPartitions.size > 0 && incidents.since(from, 'crash').length > 0;
-  if (excuse(world, 'lost machine', isReset && message.includes('has not received this session yet'))) return true;
+  if (isExcused('lost machine', isReset && message.includes('has not received this session yet'))) return true;
   const isSlow = code === 'TIMEOUT' && (plan.diskRate ?? plan.linkRate ?? plan.syncMs) !== undefined;
-  if (excuse(world, 'slow disk or link', isSlow)) return true;
+  if (isExcused('slow disk or link', isSlow)) return true;
   // An evicted process keeps its clients for a moment after its successor is ready.
   const isEvicted = code === 'DISCONNECTED' && world.evicted.size > 0 && incidents.since(from, 'handover').length > 0;
 
-  return excuse(world, 'interrupted write', isEvicted || (isUnsettled && INTERRUPTIONS.includes(code)));
+  return isExcused('interrupted write', isEvicted || (isUnsettled && INTERRUPTIONS.includes(code)));
 }
 
 /** Connects when it is used, follows `MOVED`, and repeats nothing else. */

@@ -16,17 +16,27 @@ const exceptions = [
   .join('')
   .replaceAll(/\[([^\]]*)\]\([^)]*\)/g, '$1')
   .replaceAll('`', '');
+/** These are true, but no world needs an excuse for them. */
+const UNNEEDED = [
+  // The simulator's operator never does that.
+  'Nodes that evict each other stay apart.',
+];
 const checks = readdirSync(import.meta.dirname, { recursive: true, encoding: 'utf8' })
-  .filter((name) => name.endsWith('.ts') && !name.endsWith('.test.ts'))
+  .filter((name) => name.endsWith('.ts') && !name.endsWith('.test.ts') && name !== 'excuses.ts')
   .map((name) => readFileSync(join(import.meta.dirname, name), 'utf8'))
   .join('');
 
 it.each(Object.entries(EXCUSES))('the manual has the exception "%s", and a check needs it', (name, sentence) => {
   expect(exceptions).toContain(sentence);
-  expect(checks).toMatch(new RegExp(`excuse\\(\\s*[\\w.#]+,\\s+'${name}'`));
+  expect(checks).toContain(`'${name}'`);
 });
 
-it('each exception of the manual is an excuse of the simulator', () => {
+it.each(UNNEEDED)('the manual has an exception that no check needs: %s', (sentence) => {
+  expect(exceptions).toContain(sentence);
+});
+
+it('the simulator knows each exception of the manual', () => {
   const rows = exceptions.split('\n').filter((line) => line.startsWith('| ') && !line.startsWith('| subject |'));
-  expect(rows.filter((row) => !Object.values(EXCUSES).some((sentence) => row.includes(sentence)))).toEqual([]);
+  const sentences = [...Object.values(EXCUSES), ...UNNEEDED];
+  expect(rows.filter((row) => !sentences.some((sentence) => row.includes(sentence)))).toEqual([]);
 });

@@ -1,5 +1,5 @@
 /**
- * All that the checks tolerate, or that a workload avoids. Each row quotes the sentence that tells users, in
+ * All that the checks tolerate. Each row quotes the sentence that tells users, in
  * docs/start/guarantees.md or among the known gaps of docs/reference/corner-cases.md. excuses.test.ts looks for it there.
  */
 
@@ -22,7 +22,6 @@ export const EXCUSES = {
   'overtaking duplicate': 'A duplicate can replace a later value of its key, at a node that lacks the first execution.',
   'taken back twice': 'After an eviction, a duplicate can briefly be undone twice.',
   diverged: 'An evicted node that alone has the last writes of a crashed one may need a reset.',
-  'mutual eviction': 'Nodes that evict each other stay apart.',
   'evicted writes': 'A settled read does not wait for the writes of an evicted node.',
   'evicted voters': 'If you evict a majority of the voters while they run, a condition can have two winners.',
   'missing index': 'A node accepts duplicates while it lacks a unique index.',
@@ -38,16 +37,41 @@ export const EXCUSES = {
 } as const;
 
 export type Excuse = keyof typeof EXCUSES;
-export type Excuses = Map<Excuse, number>;
+/** What each excuse has applied to in one world. */
+export type Excused = Map<Excuse, Set<string>>;
+export type ExcuseCounts = Map<Excuse, { worlds: number; subjects: number }>;
 
-/** Returns `applies`, and counts the use. Call it only where a check would otherwise fail, or is omitted. */
-export function excuse({ excuses }: { readonly excuses: Excuses }, name: Excuse, applies = true): boolean {
-  if (applies) excuses.set(name, (excuses.get(name) ?? 0) + 1);
-  return applies;
+/**
+ * Returns `applies`, and notes the use. Call it only where a check would otherwise fail.
+ * @param subject names the single write, call, key or report that is excused
+ */
+export function excuse(
+  world: { readonly excused: Excused; say(text: string): void },
+  name: Excuse,
+  subject: string,
+  applies = true,
+): boolean {
+  if (!applies || world.excused.get(name)?.has(subject) === true) return applies;
+  world.excused.getOrInsert(name, new Set()).add(subject);
+  world.say(`EXCUSE ${name}: ${subject}`);
+  return true;
 }
 
-export function describeExcuses(excuses: Excuses): string {
-  return Object.keys(EXCUSES)
-    .map((name) => `${name} ${excuses.get(name as Excuse) ?? 0}`)
-    .join(', ');
+export function countsOf(excused: Excused): ExcuseCounts {
+  return new Map(excused.entries().map(([name, { size }]) => [name, { worlds: 1, subjects: size }]));
+}
+
+export function addCounts(into: ExcuseCounts, from: ExcuseCounts): void {
+  for (const [name, { worlds, subjects }] of from) {
+    const sum = into.getOrInsert(name, { worlds: 0, subjects: 0 });
+    sum.worlds += worlds;
+    sum.subjects += subjects;
+  }
+}
+
+export function describeExcuses(counts: ExcuseCounts): string {
+  const names = Object.keys(EXCUSES) as Excuse[];
+  const used = counts.entries().map(([name, { worlds, subjects }]) => `${name} ${subjects} in ${worlds}`);
+  const unused = names.filter((name) => !counts.has(name));
+  return `excused (how many, in how many worlds): ${[...used].join(', ') || 'nothing'}; never: ${unused.join(', ') || 'none'}`;
 }

@@ -1,6 +1,5 @@
 /** The faults of a world. Each strikes a running process, and ends by itself after `ms`. */
 import { type DiskFault, folderOf, snapshotOf } from './environment/file-system.js';
-import { excuse } from './excuses.js';
 import type { Severity } from './plan.js';
 import { hasCode, type Process, regionOf, type World } from './world.js';
 
@@ -69,10 +68,8 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     FAULTS['region cut']?.(world, victim, DOWN_MS + 3_000 + ms);
     world.loop.after(DOWN_MS, () => {
       const wasEvicted = ({ name }: Process): boolean => [...world.evicted].map(regionOf).includes(regionOf(name));
-      const at = world.running.find(
-        (one) =>
-          regionOf(one.name) !== region && one.isReady === true && !excuse(world, 'mutual eviction', wasEvicted(one)),
-      );
+      // Nodes that evict each other stay apart.
+      const at = world.running.find((one) => regionOf(one.name) !== region && one.isReady === true && !wasEvicted(one));
       if (at === undefined || world.isHealed) return;
       world.runIn(at, () => {
         for (const { node, state } of at.isEnding === true ? [] : at.node!.members()) {

@@ -27,6 +27,9 @@ export interface Incident extends Period {
 /** After an incident, nodes notice a silent peer, dial again or retry their disk within this time. */
 const AFTERMATH_MS = 10_000;
 
+/** A node syncs once a second. The rest is for a slow disk. */
+export const SAVED_MS = 2_500;
+
 export class Incidents {
   /** Ascending by `from`. */
   readonly #all: Incident[] = [];

@@ -68,7 +68,7 @@ export type Trials = Map<Trial, number>;
 /** A campaign of so many seeds has each trial several times. */
 export const CAMPAIGN_SEEDS = 100;
 
-export function addTrials<Name>(into: Map<Name, number>, from: ReadonlyMap<Name, number>): void {
+export function addTrials(into: Trials, from: Trials): void {
   for (const [trial, count] of from) into.set(trial, (into.get(trial) ?? 0) + count);
 }
 

@@ -1,6 +1,6 @@
 /** Once the faults have ended and the live data fits, each node accepts writes again, on all ports. */
 import { Client, outcomeOf, RedisConnection } from './clients.js';
-import { excuse } from './excuses.js';
+import { type Excuse, excuse } from './excuses.js';
 import { hasCode, regionOf, type World } from './world.js';
 import { GLOBAL_PORT } from './environment/network.js';
 
@@ -30,24 +30,31 @@ export async function checkRecovery(world: World): Promise<void> {
   await client.run(() => Promise.all(world.running.map(({ name }) => probe(name))));
 }
 
+/** The reports of `status` that may stay, each with the fault that explains it. */
+function lastingReports(world: World): readonly (readonly [RegExp, Excuse, boolean])[] {
+  const { excused, faults, incidents, plan, running } = world;
+  const hasLostRegion = new Set(running.map(({ name }) => regionOf(name))).size < 3;
+  return [
+    [
+      /^(?!.*serves no clients).*stays in the cluster/,
+      'failed leave',
+      faults.some((kind) => /leave|ambush/.test(kind)),
+    ],
+    [/it needs 3 regions/, 'lost machine', hasLostRegion],
+    [/^CLOCK_SKEW/, 'wrong clock', plan.skewMs > 0],
+    [/frozen/, 'frozen rights', incidents.since(0, 'crash', 'disk').length > 0],
+    [/frozen/, 'move in a split', excused.has('move in a split')],
+    [/for the evicted/, 'given up', world.evicted.size > 0 && world.mayHaveBeenFull(0)],
+    [/memory/i, 'full', world.mayHaveBeenFull(world.loop.now)],
+  ];
+}
+
 /** Without any command, `status` ends up with nothing to report. In no world does it give up without a shortage. */
 export async function checkHealth(world: World): Promise<void> {
-  const { isUnattended = false } = world.plan;
-  const regions = (): Set<string> => new Set(world.running.map(({ name }) => regionOf(name)));
-  // A node without a disk loses its data in each crash.
-  const hasLostData = !world.plan.hasDisks && world.incidents.hasCrashSince(0);
-  const hasLostMachine = !isUnattended && (hasLostData || world.unheardLeaves.size > 0);
   const isExcused = (problem: string): boolean =>
-    (problem.includes('stays in the cluster') &&
-      !problem.includes('serves no clients') &&
-      excuse(world, 'failed leave')) ||
-    (problem.includes('it needs 3 regions') && excuse(world, 'lost machine', regions().size < 3)) ||
-    (!problem.startsWith('memory was too short') && excuse(world, 'lost machine', hasLostMachine)) ||
-    (problem.startsWith('CLOCK_SKEW') && excuse(world, 'wrong clock', world.plan.skewMs > 0)) ||
-    (/frozen/.test(problem) && excuse(world, 'frozen rights', world.incidents.since(0, 'crash', 'disk').length > 0)) ||
-    (/frozen/.test(problem) && excuse(world, 'move in a split', world.excuses.has('move in a split'))) ||
-    (/for the evicted/.test(problem) && excuse(world, 'given up', world.mayHaveBeenFull(0))) ||
-    (/memory/i.test(problem) && excuse(world, 'full', world.mayHaveBeenFull(0)));
+    lastingReports(world).some(([report, name, applies]) =>
+      excuse(world, name, problem.replaceAll(/\d[\d,.]*/g, 'N'), applies && report.test(problem)),
+    );
   await world.eventually('healthy', () => {
     for (const one of world.running) {
       const problem = world.loop.inspect(one, () => one.node!.status().problems).find((text) => !isExcused(text));
@@ -55,7 +62,7 @@ export async function checkHealth(world: World): Promise<void> {
     }
     return undefined;
   });
-  if (isUnattended) world.noteTrial('unattended recovery');
+  if (world.plan.isUnattended === true) world.noteTrial('unattended recovery');
 }
 
 /** Orders a failover, as an operator would, but only if the primary region, its predecessor or a majority is gone. */
@@ -68,7 +75,7 @@ function replaceLostPrimary(world: World): void {
     const { regions } = world.plan;
     const hasLostMajority = regions.length > 2 && regions.filter(isGone).length > regions.length / 2;
     if (!hasLostMajority && ![name!, ...(pending?.awaited ?? [])].some(isGone)) return;
-    excuse(world, 'lost machine');
+    excuse(world, 'lost machine', `the primary region ${name}`);
     world.say('FAILOVER');
     await primaries.failOver(regionOf(process.name), /* force */ true).catch((error: unknown) => {
       if (!hasCode(error)) throw error;

@@ -1,5 +1,4 @@
 /** Waits until all nodes serve and agree. If the world has an operator, the only acts concern nodes and partitions that are gone. */
-import { folderOf } from './environment/file-system.js';
 import { excuse } from './excuses.js';
 import { holdingsOf, type Process, type World } from './world.js';
 
@@ -10,7 +9,7 @@ export async function settle(world: World): Promise<void> {
     evictAbsent(world);
     if (world.plan.isUnattended !== true) foundAgain(world);
     if (world.plan.isUnattended !== true) resetLost(world);
-    excuse(world, 'diverged', hasDiverged(world));
+    resetDiverged(world);
     if (world.faults.includes('snapshot')) resetForgotten(world);
     return findUnsettled(world) ?? findUnevicted(world);
   });
@@ -25,13 +24,14 @@ export function isCalm(world: World): boolean {
   return !hasFault && findUnsettled(world) === undefined;
 }
 
-/** Such a world ends unchecked, because the reset that it needs loses the writes of the returned node. */
-function hasDiverged({ faults, incidents, running }: World): boolean {
-  return (
-    faults.includes('eviction') &&
-    incidents.hasCrashSince(0) &&
-    running.some(({ node }) => node?.parts.replicator.membership.divergence !== undefined)
-  );
+/** An evicted node that alone has the last writes of a crashed one asks for its reset, which loses what only it has. */
+function resetDiverged(world: World): void {
+  for (const process of world.incidents.hasCrashSince(0) ? world.running : []) {
+    const { name, node } = process;
+    const asksForReset = world.evicted.has(name) && node?.parts.replicator.membership.divergence !== undefined;
+    if (excuse(world, 'diverged', name, asksForReset))
+      world.kill(process, /* losesPower */ false, /* losesFolder */ true);
+  }
 }
 
 function findUnsettled(world: World): string | undefined {
@@ -70,7 +70,8 @@ function foundAgain(world: World): void {
     if (world.plan.hasDisks || process.isReady !== true || process.isEnding === true) continue;
     const unmet = world.loop.inspect(process, () => process.node!.parts.waits.unmetSeeds());
     const areGone = unmet.length > 0 && unmet.every((url) => !world.processes.has(new URL(url).hostname));
-    if (excuse(world, 'lost machine', areGone)) world.runIn(process, () => process.node?.bootstrap());
+    if (excuse(world, 'lost machine', `the seeds of ${process.name}`, areGone))
+      world.runIn(process, () => process.node?.bootstrap());
   }
 }
 
@@ -83,7 +84,8 @@ function evictAbsent(world: World): void {
     world.runIn(process, () => {
       if (process.node === undefined || process.isEnding === true) return;
       for (const { node, state } of process.node.members())
-        if (excuse(world, 'lost machine', state === 'down' && isGone(node))) process.node.evict(node, { force: true });
+        if (excuse(world, 'lost machine', `the member ${node}`, state === 'down' && isGone(node)))
+          process.node.evict(node, { force: true });
     });
 }
 
@@ -99,9 +101,8 @@ function resetForgotten(world: World): void {
     const isDiverged =
       holdingsOf(process).some(({ parts }) => parts.replicator.membership.divergence !== undefined) ||
       (doHealthyServe && asksForReset(process));
-    if (!excuse(world, 'lost machine', isDiverged)) continue;
-    world.kill(process, /* losesPower */ false);
-    world.files.remove(folderOf(process.name));
+    if (excuse(world, 'lost machine', `the folder of ${process.name}`, isDiverged))
+      world.kill(process, /* losesPower */ false, /* losesFolder */ true);
   }
 }
 
@@ -119,7 +120,7 @@ function resetLost(world: World): void {
   world.runIn(process, () => {
     const lost = process.partitions!.lost();
     if (lost.length === 0 || !lost.every((partition) => world.lostPartitions.has(partition))) return;
-    excuse(world, 'lost machine');
+    for (const partition of lost) excuse(world, 'lost machine', `partition ${partition}`);
     for (const partition of lost) world.emptiedPartitions.add(partition);
     world.say(`RESET ${process.partitions!.resetLost().join(' ')}`);
   });

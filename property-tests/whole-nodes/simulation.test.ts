@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { newStatistics } from '../../src/testing/simulator/statistics.js';
 import { extent, seeds, SOAK } from '../runs.js';
 import { AIMED_PLANS } from './aimed-plans.js';
+import { campaign } from './campaign.js';
 import { Client } from './clients.js';
 import { Program } from './environment/program.js';
 import { SPLIT } from './plan.js';
@@ -14,23 +15,24 @@ const WORLDS = { lines: 60 };
 /** Any change of a node's timing changes all worlds, so a trial has no fixed seed. */
 const MAX_SEEDS = 50;
 const program = await Program.load();
+const findSurprise = campaign('simulation', program);
 
 describe('the simulator of whole nodes', { timeout: 3_600_000 * SOAK }, () => {
   const trials: Trials = new Map();
 
   it.each(seeds(extent(20, 1_000)))('finds no fault with seed %i', async (seed) => {
-    expect(await runNodeSeed(seed, newStatistics(), { ...WORLDS, program, trials })).toBeUndefined();
+    expect(await findSurprise(seed, { trials })).toBeUndefined();
   });
 
   it.each(seeds(extent(2, 500)))('finds no fault in a split with seed %i', async (seed) => {
     const plan = { ...SPLIT, hasKnobs: seed % 2 === 0 };
-    expect(await runNodeSeed(seed, newStatistics(), { ...WORLDS, program, plan, trials })).toBeUndefined();
+    expect(await findSurprise(seed, { plan, trials })).toBeUndefined();
   });
 
   it.each(TRIALS)('has put each promise to the test, in these seeds or further ones: %s', async (trial) => {
-    const worlds = { ...WORLDS, program, plan: AIMED_PLANS[trial] ?? {}, trials };
+    const worlds = { plan: AIMED_PLANS[trial] ?? {}, trials };
     for (let seed = 1_001; seed <= 1_000 + MAX_SEEDS && !trials.has(trial); seed++)
-      expect(await runNodeSeed(seed, newStatistics(), worlds)).toBeUndefined();
+      expect(await findSurprise(seed, worlds)).toBeUndefined();
     expect(trials.get(trial)).toBeGreaterThan(0);
   });
 

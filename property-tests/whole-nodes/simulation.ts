@@ -6,7 +6,7 @@ import { CheckFailed } from '../../src/testing/simulator/check-failed.js';
 import type { Failure } from '../../src/testing/simulator/run.js';
 import { countFault, type Statistics } from '../../src/testing/simulator/statistics.js';
 import type { Program } from './environment/program.js';
-import type { Excuses } from './excuses.js';
+import { addCounts, countsOf, type ExcuseCounts } from './excuses.js';
 import { ATTENDED, FAULTS_BY_SEVERITY, leadOf, strike } from './faults.js';
 import { runFinale } from './finales/index.js';
 import { watchWork } from './work-watch.js';
@@ -38,33 +38,35 @@ export interface NodeWorlds {
   /** Receives the trials of the world. */
   readonly trials?: Trials;
   /** Receives how often the checks have tolerated a result. */
-  readonly excuses?: Excuses;
+  readonly excuses?: ExcuseCounts;
   /** Runs as the operator of the started cluster, instead of random workloads and faults. */
   readonly scenario?: (world: World) => Promise<void>;
+  /** Runs as the operator beside the workloads, instead of random faults. */
+  readonly attack?: (world: World) => Promise<void>;
 }
 
 export async function runNodeSeed(
   seed: number,
   statistics: Statistics,
-  { program, lines, plan, trials = new Map(), excuses = new Map(), scenario = runWorkloads }: NodeWorlds,
+  { program, lines, plan, trials = new Map(), excuses = new Map(), scenario, attack = attackAtRandom }: NodeWorlds,
 ): Promise<Failure | undefined> {
-  const world = new World(program, seed, scenario === runWorkloads ? plan : { workloads: [], ...plan });
+  const world = new World(program, seed, scenario === undefined ? plan : { workloads: [], ...plan });
   const { loop } = world;
   const fail = (error: unknown): void => void (world.failure ??= error);
   let isOver = false;
   world.runIn(loop.operator, async () => {
     await begin(world);
-    await scenario(world);
+    await (scenario === undefined ? runWorkloads(world, attack) : scenario(world));
     isOver = true;
   });
   process.on('unhandledRejection', fail);
-  await loop.run(() => isOver || world.failure !== undefined || world.excuses.has('diverged')).catch(fail);
+  await loop.run(() => isOver || world.failure !== undefined).catch(fail);
   // Node.js reports unhandled rejections only between its own turns.
   await new Promise(setImmediate);
   process.off('unhandledRejection', fail);
   for (const kind of world.faults) countFault(statistics, kind);
   addTrials(trials, world.trials);
-  addTrials(excuses, world.excuses);
+  addCounts(excuses, countsOf(world.excused));
   statistics.steps += loop.steps;
   statistics.messages += world.network.messages;
   statistics.transactions += world.loops.rounds;
@@ -88,13 +90,13 @@ async function begin(world: World): Promise<void> {
   await settle(world);
 }
 
-async function runWorkloads(world: World): Promise<void> {
+async function runWorkloads(world: World, attack: (world: World) => Promise<void>): Promise<void> {
   const { loop, loops } = world;
   loop.after(6 * PATIENCE_MS, () => (world.failure ??= new CheckFailed('answers: a workload waits without end')));
   world.runIn(loop.operator, () => watchWork(world));
   const checks = await Promise.all(chooseWorkloads(world).map((workload) => workload(world)));
   let faults: Promise<void> | undefined;
-  const beginFaults = (): void => void (faults = world.plan.severity === 'any' ? attack(world) : attackInTurns(world));
+  const beginFaults = (): void => void (faults = attack(world));
   const { splits = 0 } = world.plan;
   if (splits === 0 || world.random.chance(30)) beginFaults();
   for (let left = splits; left > 0; left--) await split(world, faults === undefined ? beginFaults : undefined);
@@ -107,7 +109,11 @@ async function runWorkloads(world: World): Promise<void> {
   for (const one of world.running) one.fullUntil = 0;
   do await settle(world);
   while (loop.now <= world.returnsUntil);
-  await world.eventually('answers', () => (loops.running === 0 ? undefined : `${loops.running} clients still wait`));
+  await world.eventually(
+    'answers',
+    () => (loops.running === 0 ? undefined : `${loops.running} clients still wait`),
+    PATIENCE_MS,
+  );
   if (world.plan.faults === undefined && world.random.chance(20)) {
     strike(world, 'join', world.running[0]!, 0);
     await settle(world);
@@ -143,6 +149,10 @@ function faultsOf({ isUnattended, severity }: Plan): readonly string[] {
   return FAULTS_BY_SEVERITY[severity].filter((kind) => isUnattended !== true || !ATTENDED.has(kind));
 }
 
+function attackAtRandom(world: World): Promise<void> {
+  return world.plan.severity === 'any' ? attackWithOverlaps(world) : attackInTurns(world);
+}
+
 async function attackInTurns(world: World): Promise<void> {
   const { loop, plan, random } = world;
   const kinds = plan.faults ?? faultsOf(plan);
@@ -162,7 +172,7 @@ async function attackInTurns(world: World): Promise<void> {
   await loop.pass(1_000);
 }
 
-async function attack(world: World): Promise<void> {
+async function attackWithOverlaps(world: World): Promise<void> {
   const { loop, plan, random } = world;
   const isAimed = plan.attack !== undefined;
   const causesMoves = (kind: string): boolean => plan.partitions > 1 && (kind === 'join' || kind === 'ambush');

@@ -1,5 +1,6 @@
 /** The simulated cluster of one seed: its processes, and the ways in which they start and end. */
 import type { MerganserError } from '../../src/base/error.js';
+import { DEFAULT_ID_RETENTION_MS } from '../../src/base/limits.js';
 import type { NodeLog } from '../../src/node/runtime/log.js';
 import type { MerganserNode } from '../../src/node/assembly/node.js';
 import type { NodeExit } from '../../src/node/assembly/node-exit.js';
@@ -18,7 +19,8 @@ import { FileSystem, folderOf } from './environment/file-system.js';
 import { GLOBAL_PORT, Network, PORT } from './environment/network.js';
 import type { Program } from './environment/program.js';
 import { EMPTY_BYTES, type Environment } from './environment/substitutes.js';
-import type { Excuses } from './excuses.js';
+import type { Excused } from './excuses.js';
+import { Exposure } from './exposure.js';
 import { Incidents, type Period } from './incidents.js';
 import { noteWork, tuneSpools } from './long-work.js';
 import { AMPLE_BYTES, drawPlan, type Plan } from './plan.js';
@@ -75,7 +77,7 @@ export class World implements Environment {
   /** Called before each fault. */
   readonly onFault = new Set<(kind: string) => void>();
   /** Called after an end that may lose the last writes of a process. */
-  readonly onCrash = new Set<(process: Process, losesPower: boolean) => void>();
+  readonly onCrash = new Set<(process: Process, losesPower: boolean, losesFolder: boolean) => void>();
   /** Called after an orderly end, if the data folder must have all that the process held. */
   readonly onSaved = new Set<(process: Process) => void>();
   /** Called in a process that has read its data folder, before it has heard from a peer. */
@@ -85,8 +87,9 @@ export class World implements Environment {
   readonly incidents = new Incidents(() => this.loop.now);
   /** How often each promise was put to the test. */
   readonly trials: Trials = new Map();
-  /** How often a check has tolerated a result. */
-  readonly excuses: Excuses = new Map();
+  /** The results that a check has tolerated. */
+  readonly excused: Excused = new Map();
+  readonly exposure = new Exposure(this);
   /** Checks that would disturb those of other workloads, and so follow them. */
   readonly lastChecks: (() => Promise<void>)[] = [];
   /** The faults so far. */
@@ -109,6 +112,8 @@ export class World implements Environment {
   returnsUntil = 0;
   /** Until then, clients work more slowly, so that a long outage costs little to simulate. */
   quietUntil = 0;
+  /** For how long a check waits for the right result. */
+  patienceMs = PATIENCE_MS;
   /** Whether the faults have ended. */
   isHealed = false;
   /** The number of loops of clients that have not ended, and of their rounds so far. */
@@ -163,7 +168,7 @@ export class World implements Environment {
   async eventually(
     check: string,
     problem: () => Promise<string | undefined> | string | undefined,
-    withinMs = PATIENCE_MS,
+    withinMs = this.patienceMs,
   ): Promise<void> {
     const deadline = this.loop.now + withinMs;
     for (let text = await problem(); text !== undefined; text = await problem()) {
@@ -196,6 +201,11 @@ export class World implements Environment {
 
   mayHaveBeenFull(since: number): boolean {
     return this.plan.roomBytes < AMPLE_BYTES || this.incidents.since(since, 'memory').length > 0;
+  }
+
+  /** After a shorter retention, a second delivery is rightly a new write. */
+  get doIdsLast(): boolean {
+    return this.plan.idRetentionMs >= DEFAULT_ID_RETENTION_MS;
   }
 
   wasUnsettled({ from, until }: Period): boolean {
@@ -276,12 +286,13 @@ export class World implements Environment {
     });
   }
 
-  kill(process: Process, losesPower: boolean): void {
+  kill(process: Process, losesPower: boolean, losesFolder = false): void {
     this.say(`KILL ${process.name}${losesPower ? ' by a loss of power' : ''}`);
     process.isAlive = false;
-    this.#noteCrash(process, losesPower);
+    this.#noteCrash(process, losesPower, losesFolder);
     if (losesPower) this.files.losePower(process.name);
     else this.network.reset(process);
+    if (losesFolder && this.plan.hasDisks) this.files.remove(folderOf(process.name));
   }
 
   /** Ends a node in order. That may lose data only if the node reports it, or if the whole cluster stops. */
@@ -364,11 +375,11 @@ export class World implements Environment {
     });
   }
 
-  #noteCrash(ended: Process, losesPower: boolean): void {
+  #noteCrash(ended: Process, losesPower: boolean, losesFolder = false): void {
     this.incidents.note('crash', [ended.name], 0);
     for (const partition of this.plan.hasDisks ? [] : (ended.partitions?.held.keys() ?? [0]))
       if (this.survivorsOf(partition).length === 0) this.lostPartitions.add(partition);
-    for (const listener of this.onCrash) listener(ended, losesPower);
+    for (const listener of this.onCrash) listener(ended, losesPower, losesFolder);
   }
 
   get #timing(): TestTiming {

@@ -15,6 +15,7 @@ import type * as assertions from '../../../src/base/assert.js';
 import type * as sdk from '../../../src/client/index.js';
 import type * as rights from '../../../src/node/cluster/frozen-rights.js';
 import type * as nodes from '../../../src/node/create-node.js';
+import type * as counters from '../../../src/store/data-types/handles/counter.js';
 import type * as rows from '../../../src/store/replica/rows/row-policy.js';
 import { type Environment, globalsOf, substitutesOf } from './substitutes.js';
 
@@ -31,6 +32,7 @@ interface Entries {
   'client/index.js': typeof sdk;
   'node/cluster/frozen-rights.js': typeof rights;
   'node/create-node.js': typeof nodes;
+  'store/data-types/handles/counter.js': typeof counters;
   'store/replica/rows/row-policy.js': typeof rows;
 }
 

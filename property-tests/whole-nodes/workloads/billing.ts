@@ -2,14 +2,16 @@
  * What was billed plus what remains equals what was booked. Each switch stays at one node and has its own account, so
  * an account lies idle on the other side of a cut. A call is booked on two counters: one is taken, and one invoiced.
  *
- * Neither an eviction nor a timeout excuses a difference. Only the end of the cashier's node can excuse one, for takes.
+ * Neither an eviction nor a timeout excuses a difference. Only the end of the cashier's node, or a second copy of a
+ * partition, can excuse single takes.
  */
-import { DEFAULT_ID_RETENTION_MS } from '../../../src/base/limits.js';
 import type { Database } from '../../../src/client/index.js';
 import type { Store } from '../../../src/store/api/store.js';
-import { excuse } from '../excuses.js';
 import { Client, outcomeOf } from '../clients.js';
 import { hasCode, type World } from '../world.js';
+import { type Doubt, findUnexplained, sumOfAmounts } from './doubts.js';
+import { Receipts } from './receipts.js';
+import { Takes } from './takes.js';
 import { findOutside, readEverywhere, type Workload } from './workload.js';
 
 const TIMEOUT_MS = 700;
@@ -29,11 +31,6 @@ function sumOfEntries(store: Store, key: string): number {
     .reduce((sum, entry) => sum + Number.parseInt(entry, 10), 0);
 }
 
-/** After a shorter retention, a second delivery is rightly a new write. */
-function doIdsLast(world: World): boolean {
-  return !excuse(world, 'forgotten id', world.plan.idRetentionMs < DEFAULT_ID_RETENTION_MS);
-}
-
 /** Short, to provoke retries. But a first write may have to connect to its partition, which takes several round trips. */
 function timeoutOfBookings({ plan }: World): number {
   return Math.max(TIMEOUT_MS, 15 * plan.networkMs);
@@ -50,36 +47,32 @@ function book(world: World, db: Database, account: string, id: string): Promise<
   );
 }
 
-async function runSwitch(world: World, account: string): Promise<void> {
+async function runSwitch(world: World, account: string): Promise<Receipts> {
   const { random } = world;
+  const bookings = new Receipts(world, keyOf(account, 'booked'));
   const client = new Client(world, 'switch');
   const [db, elsewhere] = [await client.connect({}, account), await client.connect()];
   let calls = 0;
   client.repeat(1_500, async () => {
     const id = `${random.between(1, 99)} #${++calls}`;
-    await outcomeOf(world, `book ${id} for ${account}`, book(world, db, account, id));
-    if (doIdsLast(world) && random.chance(10))
-      await outcomeOf(world, `book ${id} again`, book(world, elsewhere, account, id));
+    const cents = Number.parseInt(id, 10);
+    await bookings.deliver(id, book(world, db, account, id), cents);
+    if (world.doIdsLast && random.chance(10)) await bookings.deliver(id, book(world, elsewhere, account, id), cents);
   });
+  return bookings;
 }
 
-/**
- * Short jobs charge with `exactlyOnce` and close, so their sums are folded while the cashier takes. Returns a function for
- * the least and the most that they have charged.
- */
-function runJobs(world: World): () => readonly [least: number, most: number] {
+/** Short jobs charge with `exactlyOnce` and close, so their sums are folded while the cashier takes. */
+function runJobs(world: World): Receipts {
   const client = new Client(world, 'job');
-  let [least, most] = [0, 0];
+  const charges = new Receipts(world, keyOf(JOBS, 'to take'));
   client.repeat(1_000, async () => {
     const db = await client.connect({ exactlyOnce: true, timeout: TIMEOUT_MS, connectTimeout: 600_000 });
     const n = world.random.between(1, 99);
-    const outcome = await outcomeOf(world, `charge ${n}`, db.counter(keyOf(JOBS, 'to take')).increment(n));
-    if (outcome === 'done') least += n;
-    if (outcome !== 'refused') most += n;
+    await charges.send(`charge ${n}`, db.counter(charges.key).increment(n), n);
     await db.close();
   });
-  // No set tells which charges have survived a crash.
-  return () => [world.incidents.hasCrashSince(0) ? 0 : least, most];
+  return charges;
 }
 
 /** Subtracts each invoice from its counter, with an id. */
@@ -91,7 +84,7 @@ async function runInvoices(world: World, accounts: readonly string[], durable: n
   const settle = async (account: string): Promise<void> => {
     const key = keyOf(account, 'to invoice');
     const id = open.get(account) ?? `${await db.counter(key).value()} #${++invoices}`;
-    if (doIdsLast(world)) open.set(account, id);
+    if (world.doIdsLast) open.set(account, id);
     await db.transaction(
       (tx) => {
         tx.set(keyOf(account, 'invoices')).add(id);
@@ -107,34 +100,27 @@ async function runInvoices(world: World, accounts: readonly string[], durable: n
   });
 }
 
-/** Returns a function for the sum that the cashier has got of an account; undefined if that may rightly be wrong. */
-async function runCashier(
-  world: World,
-  accounts: readonly string[],
-  durable: number,
-): Promise<(account: string) => number | undefined> {
-  // Two copies of a partition can both hand out an amount.
-  const { partitions, splits = 0 } = world.plan;
-  if (excuse(world, 'take', partitions > 1 || splits > 0)) return () => undefined;
+/** What the cashier has got of an account, and the takes that may rightly be wrong. */
+type Taken = (account: string, bookings: Receipts) => { sum: number; doubts: Doubt[] };
+
+async function runCashier(world: World, accounts: readonly string[], durable: number): Promise<Taken> {
+  const { exposure, plan } = world;
   const client = new Client(world, 'cashier');
   const home = world.random.pick(world.running);
   const db = await client.connect({ durable, timeout: TIMEOUT_MS, durableTimeout: TIMEOUT_MS }, home.name);
-  const billed = new Map(accounts.map((account) => [account, 0]));
+  const takes = new Map(accounts.map((account) => [account, new Takes(world, keyOf(account, 'to take'))]));
   const waiting = new Set<string>();
   let hasCrashed = false;
   world.onCrash.add(({ name }) => void (hasCrashed ||= name === home.name));
   const take = async (account: string): Promise<void> => {
     waiting.add(account);
-    const amount = await db
-      .counter(keyOf(account, 'to take'))
-      .take()
+    await takes
+      .get(account)!
+      .take(db)
       .catch((error: unknown) => {
         if (!hasCode(error)) throw error;
         world.say(`take of ${account}: ${error.code}`);
-        return Number(error.result ?? 0);
       });
-    world.say(`has taken ${amount} of ${account}`);
-    billed.set(account, billed.get(account)! + amount);
     waiting.delete(account);
   };
   // A take waits for its node, which may never return.
@@ -142,34 +128,44 @@ async function runCashier(
     for (const account of accounts) if (!waiting.has(account)) void take(account);
   });
   const hasKeptData = (): boolean =>
-    home.isAlive || (!hasCrashed && world.plan.hasDisks && !world.faults.some((kind) => /leave|ambush/.test(kind)));
-  return (account) => (excuse(world, 'take', !hasKeptData()) ? undefined : billed.get(account));
+    home.isAlive || (!hasCrashed && plan.hasDisks && !world.faults.some((kind) => /leave|ambush/.test(kind)));
+  return (account, bookings) => {
+    const own = takes.get(account)!;
+    if (plan.partitions === 1 && hasKeptData()) return { sum: own.sum, doubts: [] };
+    const doubts = [...own.undelivered(), ...own.repeatable(() => true)];
+    const duplicates = doubts.length === 0 ? [] : bookings.repeats('take', (one) => exposure.wasDisturbed(one));
+    return { sum: own.sum, doubts: [...doubts, ...own.corrections(account === JOBS ? [] : duplicates)] };
+  };
 }
 
 export const billing: Workload = async (world) => {
   const accounts = world.running.map(({ name }) => name);
   const durable = world.plan.regions.length > 1 ? world.random.below(2) : 0;
-  await Promise.all(accounts.map((account) => runSwitch(world, account)));
+  const bookings = await Promise.all(accounts.map((account) => runSwitch(world, account)));
   await runInvoices(world, accounts, durable);
-  const charged = runJobs(world);
+  const charges = runJobs(world);
   const takenOf = await runCashier(world, [...accounts, JOBS], durable);
-  const findDifference = (account: string): string | undefined => {
+  const findWrongRest = (account: string, writes: Receipts, booked: number, others: Doubt[]): string | undefined => {
+    const [key, { sum, doubts }] = [keyOf(account, 'to take'), takenOf(account, writes)];
+    const copies = readEverywhere(world, key, (store) => store.counter(key).value());
+    return findUnexplained(world, key, copies, booked - sum, [...others, ...doubts]);
+  };
+  const findDifference = (account: string, writes: Receipts): string | undefined => {
     const sumOf = (key: string): number => readEverywhere(world, key, (store) => sumOfEntries(store, key))[0]!.value;
-    const [booked, taken] = [sumOf(keyOf(account, 'booked')), takenOf(account)];
-    const compare = (key: string, billed: number): string | undefined =>
-      findOutside(world, key, (store) => store.counter(key).value(), booked - billed);
+    const [booked, key] = [sumOf(writes.key), keyOf(account, 'to invoice')];
     return (
-      compare(keyOf(account, 'to invoice'), sumOf(keyOf(account, 'invoices'))) ??
-      (taken === undefined ? undefined : compare(keyOf(account, 'to take'), taken))
+      writes.findWrongId((store) => store.set(writes.key).values()) ??
+      findOutside(world, key, (store) => store.counter(key).value(), booked - sumOf(keyOf(account, 'invoices'))) ??
+      findWrongRest(account, writes, booked, [])
     );
   };
   return async () => {
-    for (const account of accounts) await world.eventually('billed', () => findDifference(account));
-    const [[least, most], taken, key] = [charged(), takenOf(JOBS), keyOf(JOBS, 'to take')];
-    if (taken === undefined) return;
+    for (const [i, account] of accounts.entries())
+      await world.eventually('billed', () => findDifference(account, bookings[i]!));
     await world.eventually('billed', () =>
-      findOutside(world, key, (store) => store.counter(key).value(), least - taken, most - taken),
+      findWrongRest(JOBS, charges, sumOfAmounts(charges.done), [...charges.unanswered(), ...charges.losses()]),
     );
-    if (taken > 0) world.noteTrial('take of a closed session');
+    const { sum, doubts } = takenOf(JOBS, charges);
+    if (sum > 0 && doubts.length === 0) world.noteTrial('take of a closed session');
   };
 };

@@ -9,12 +9,15 @@ import { partitionOfKey } from '../../../src/base/hash-slot.js';
 import type { Counter } from '../../../src/store/data-types/handles/counter.js';
 import type { Store } from '../../../src/store/api/store.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
-import { Client, outcomeOf } from '../clients.js';
+import { Client, type Outcome } from '../clients.js';
 import { excuse } from '../excuses.js';
 import { converge, isCalm } from '../settling.js';
 import { hasCode, holdingsOf, type Process, type World } from '../world.js';
-import { SAVED_MS } from './custody.js';
-import { readEverywhere, type Workload } from './workload.js';
+import { SAVED_MS } from '../incidents.js';
+import { explain, sumOfAmounts } from './doubts.js';
+import { Receipts } from './receipts.js';
+import { erasedUses } from './stock.js';
+import { findOutside, readEverywhere, type Workload } from './workload.js';
 
 const OPTIONS = { min: 0, durableOnly: true };
 const [LARGE, SMALL] = [1e12, 600];
@@ -25,7 +28,11 @@ interface Account {
   /** The node that debits it. */
   readonly home?: string;
   readonly paidIn: number;
-  confirmed: number;
+  readonly debits: Receipts;
+}
+
+function confirmedOf({ debits }: Account): number {
+  return -sumOfAmounts(debits.done);
 }
 
 /** What the faults so far allow. */
@@ -65,11 +72,15 @@ class History {
   }
 }
 
-/** Debits through the embedded API, in whichever process the node has, and checks the claim of witnesses.ts itself. */
-function debitAtHome(world: World, account: Account): void {
+/**
+ * Debits through the embedded API, in whichever process the node has, and checks the claim of witnesses.ts itself.
+ * Returns a search for a balance that differs from the receipts of its debits.
+ */
+function debitAtHome(world: World, account: Account): () => string | undefined {
   const { loop, plan, random } = world;
   const { key, home = '' } = account;
   const confirmedBy = new Map<number, number>();
+  let count = 0;
   const receipts = (store: Store, incarnation: number): Counter => store.counter(`${key}/${incarnation}`);
   const debit = async (process: Process): Promise<void> => {
     const holding = holdingsOf(process).find(({ partition }) => partition === partitionOfKey(key, plan.partitions));
@@ -80,17 +91,16 @@ function debitAtHome(world: World, account: Account): void {
       if (earlier >= witnessedSince && receipts(holding.node.store, earlier).value() < sum)
         throw new CheckFailed(`oversold: ${home} trusts its witnesses, but lacks debits that ${earlier} has confirmed`);
     const n = random.between(1, 9);
+    confirmedBy.getOrInsert(incarnation, 0);
     const charge = (store: Store): void => {
       store.bounded(key, OPTIONS).decrement(n);
       receipts(store, incarnation).increment(n);
     };
-    try {
-      await process.node!.acquire(charge, { key, durable: 1, timeoutMs: 1_000 });
-    } catch (error) {
-      if (hasCode(error)) return;
-      throw error;
-    }
-    account.confirmed += n;
+    const outcome = process.node!.acquire(charge, { key, durable: 1, timeoutMs: 1_000 }).then(
+      (): Outcome => 'done',
+      (error: unknown) => (hasCode(error) ? (error.mayBeDone ? 'unknown' : 'refused') : Promise.reject(error)),
+    );
+    if ((await account.debits.follow(`debit ${++count}`, outcome, -n)) !== 'done') return;
     confirmedBy.set(incarnation, (confirmedBy.get(incarnation) ?? 0) + n);
     world.say(`debit ${n} from ${key}`);
   };
@@ -98,6 +108,9 @@ function debitAtHome(world: World, account: Account): void {
     for (; !world.isHealed; await loop.pass(random.below(400)))
       for (const process of world.running) if (process.name === home) world.runIn(process, () => debit(process));
   });
+  const paidIn = (store: Store): number =>
+    confirmedBy.keys().reduce((sum, one) => sum + receipts(store, one).value(), store.bounded(key).value());
+  return () => findOutside(world, key, paidIn, account.paidIn);
 }
 
 function frozenIn(world: World, { key, home }: Account): number {
@@ -108,21 +121,22 @@ function frozenIn(world: World, { key, home }: Account): number {
 }
 
 /** Undefined once the frozen rights cover the confirmed debits that the value lacks. */
-function findUncovered(world: World, account: Account): string | undefined {
-  const { key, paidIn, confirmed } = account;
+function findUncovered(world: World, account: Account, isUnknowable: boolean): string | undefined {
+  const { key, paidIn, debits } = account;
   const [value = 0] = readEverywhere(world, key, (store) => store.bounded(key).value()).map((one) => one.value);
-  const [erased, frozen] = [value - (paidIn - confirmed), frozenIn(world, account)];
-  return erased > frozen ? `${key} lacks confirmed debits of ${erased}, but only ${frozen} are frozen` : undefined;
+  const [erased, frozen] = [value - (paidIn - confirmedOf(account)), frozenIn(world, account)];
+  if (erased <= frozen || (isUnknowable && explain(world, erased - frozen, erasedUses(debits)))) return undefined;
+  return `${key} lacks confirmed debits of ${erased}, but only ${frozen} are frozen`;
 }
 
 export const credit: Workload = async (world) => {
   const { loop, plan, random } = world;
-  const shared: Account = { key: SHARED, paidIn: SMALL, confirmed: 0 };
+  const shared: Account = { key: SHARED, paidIn: SMALL, debits: new Receipts(world, SHARED) };
   const own = world.running.map(({ name }): Account => ({
     key: `credit/{${name}}`,
     home: name,
     paidIn: LARGE,
-    confirmed: 0,
+    debits: new Receipts(world, `credit/{${name}}`),
   }));
   const client = new Client(world, 'switch');
   const db = await client.connect({ durable: 1 });
@@ -134,14 +148,14 @@ export const credit: Workload = async (world) => {
   const history = new History(world);
   const sell = async (n: number): Promise<boolean> => {
     const debit = db.bounded(SHARED, OPTIONS).decrement(n, { timeoutMs: 1_000 });
-    if ((await outcomeOf(world, `spend ${n}`, debit)) !== 'done') return false;
-    shared.confirmed += n;
-    if (shared.confirmed > SMALL && !excuse(world, 'erased use', history.mayLackLimit))
-      throw new CheckFailed(`oversold: ${shared.confirmed} of ${SMALL} were spent`);
+    if ((await shared.debits.send(`spend ${n}`, debit, -n)) !== 'done') return false;
+    const excess = confirmedOf(shared) - SMALL;
+    if (excess > 0 && !(history.mayLackLimit && explain(world, excess, erasedUses(shared.debits))))
+      throw new CheckFailed(`oversold: ${SMALL + excess} of ${SMALL} were spent`);
     return true;
   };
   client.repeat(300, () => sell(random.between(1, 9)));
-  for (const account of own) debitAtHome(world, account);
+  const searches = own.map((account) => debitAtHome(world, account));
   await loop.pass(2 * SAVED_MS);
   return async () => {
     // Rights that exist twice show only when all are used.
@@ -149,15 +163,16 @@ export const credit: Workload = async (world) => {
       for (let n = 64; n >= 1;) if (!(await sell(n))) n /= 4;
     });
     await converge(world);
-    for (const account of own) {
-      const isUnknowable = history.mayLackLimit && history.hasUnsteadySnapshot;
-      if (findUncovered(world, account) !== undefined && excuse(world, 'erased use', isUnknowable)) continue;
-      await world.eventually('oversold', () => findUncovered(world, account), 10_000);
-    }
+    const isUnknowable = history.mayLackLimit && history.hasUnsteadySnapshot;
+    for (const account of own)
+      await world.eventually('oversold', () => findUncovered(world, account, isUnknowable), 10_000);
+    for (const { key, paidIn, debits } of [shared, ...own])
+      await world.eventually('balance', () => debits.findWrongSum((store) => store.bounded(key).value() - paidIn));
+    for (const findWrong of searches) await world.eventually('balance', findWrong);
     const frozen = [shared, ...own].find((account) => frozenIn(world, account) > 0);
     // A partition is repaired by a new copy, which is a further start.
     const mayFreeze = history.hasOverlap || (plan.partitions > 1 && plan.repairAfterMs < 60_000);
-    if (frozen !== undefined && !excuse(world, 'frozen rights', mayFreeze))
+    if (frozen !== undefined && !excuse(world, 'frozen rights', frozen.key, mayFreeze))
       throw new CheckFailed(
         `frozen: ${frozenIn(world, frozen)} of ${frozen.key}, although each node has crashed alone`,
       );

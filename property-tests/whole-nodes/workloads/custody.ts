@@ -10,13 +10,11 @@ import type { Store } from '../../../src/store/api/store.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { excuse } from '../excuses.js';
 import type { Outcome } from '../clients.js';
-import type { Period } from '../incidents.js';
+import { type Period, SAVED_MS } from '../incidents.js';
 import { hasCode, holdingsOf, type Process, regionOf, type World } from '../world.js';
 import { readEverywhere } from './workload.js';
 
 const LOOK_MS = 300;
-/** A node syncs once a second. The rest is for a slow disk. */
-export const SAVED_MS = 2_500;
 
 export type Durable = 0 | 1 | 'replica' | 'disk';
 
@@ -49,7 +47,7 @@ export class Custody {
     this.#key = key;
 
     this.#read = read;
-    world.onCrash.add((process) => this.#noteCrash(process));
+    world.onCrash.add((process, _, losesFolder) => this.#noteCrash(process, losesFolder));
     world.onSaved.add((process) => this.#saved.set(process.name, [...this.#look(process).keys()]));
     world.onLoad.add((process) => this.#checkLoaded(process));
     world.onFault.add(() => this.#lookEverywhere());
@@ -59,9 +57,9 @@ export class Custody {
     });
   }
 
-  countPossibleDuplicates(): number {
-    return [...this.writes.values()].filter(({ repeated, outcome }) => repeated !== undefined || outcome === undefined)
-      .length;
+  mayBeDuplicated(id: number): boolean {
+    const { repeated, outcome } = this.writes.get(id)!;
+    return repeated !== undefined || outcome === undefined;
   }
 
   /** Call it before the write is sent. */
@@ -105,7 +103,8 @@ export class Custody {
     const { plan } = this.#world;
     const repeated = this.writes.get(id)?.repeated;
     if (repeated === undefined) return false;
-    return excuse(this.#world, 'forgotten id', repeated.until - repeated.from + plan.skewMs >= plan.idRetentionMs);
+    const hasEnded = repeated.until - repeated.from + plan.skewMs >= plan.idRetentionMs;
+    return excuse(this.#world, 'forgotten id', `write ${id} of ${this.#key}`, hasEnded);
   }
 
   /** Call it once the replicas have converged. Returns the writes that count. */
@@ -117,7 +116,7 @@ export class Custody {
       for (const [id, { outcome, holders, mayBeLost }] of this.writes) {
         if (present.has(id) && outcome === 'refused') this.#fail('refused', `${node} has the refused write ${id}`);
         const isLost = !present.has(id) && (outcome === 'done' || holders.size > 0);
-        if (isLost && !excuse(this.#world, 'unsaved write', mayBeLost))
+        if (isLost && !excuse(this.#world, 'unsaved write', `write ${id} of ${this.#key}`, mayBeLost))
           this.#fail('lost', `${node} lacks write ${id}, which was at ${[...holders].join(', ') || 'no node'}`);
       }
     }
@@ -193,20 +192,22 @@ export class Custody {
     return this.#world.survivorsOf(this.#key).some((node) => node.store === store);
   }
 
-  #noteCrash(ended: Process): void {
+  #noteCrash(ended: Process, losesFolder: boolean): void {
     const world = this.#world;
     this.#lookEverywhere();
     const survivors = world.survivorsOf(this.#key).map(({ store }) => this.#held.get(store)?.since);
     const hasFolder =
       world.plan.hasDisks &&
+      !losesFolder &&
       (ended.partitions?.held.get(ended.partitions.of(this.#key))?.state ?? 'serving') === 'serving';
     const savedUntil = hasFolder ? world.incidents.lastSmoothRun(ended.name, SAVED_MS) : -1;
     const held = this.#look(ended);
     for (const [id, since] of held) {
       const write = this.writes.get(id)!;
-      write.isOnDisk ||= since <= savedUntil;
+      write.isOnDisk = !losesFolder && (write.isOnDisk || since <= savedUntil);
       write.mayBeLost = !write.isOnDisk && !survivors.some((ids) => ids?.has(id));
     }
+    if (losesFolder) this.#saved.delete(ended.name);
     const saved = [...held].flatMap(([id, since]) => (since <= savedUntil ? id : []));
     if (saved.length > 0) this.#saved.set(ended.name, saved);
     if ([...held.keys()].some((id) => !this.writes.get(id)!.mayBeLost)) world.noteTrial('kept in a crash');

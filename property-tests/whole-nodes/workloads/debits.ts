@@ -2,6 +2,8 @@
 import type { BoundedOptions } from '../../../src/store/data-types/handles/bounded.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { Client, outcomeOf } from '../clients.js';
+import { excuse } from '../excuses.js';
+import type { Period } from '../incidents.js';
 import type { World } from '../world.js';
 import { readEverywhere, type Workload } from './workload.js';
 
@@ -80,6 +82,7 @@ export const admissions: Workload = async (world) => {
   const limits = { min: 0 };
   const client = new Client(world, 'switch');
   const [db, bank] = [await client.connect(), await client.connect()];
+  const hungUp = new Map<string, Period>();
   let [calls, connections] = [0, 0];
   db.on('connected', () => connections++);
   client.repeat(1_000, async () => {
@@ -99,11 +102,18 @@ export const admissions: Workload = async (world) => {
       outcomeOf(world, `admit ${id}`, admission),
       outcomeOf(world, `hang up ${id}`, hangUp),
     ]);
+    world.exposure.sample();
+    if (ended === 'done') hungUp.set(id, { from, until: loop.now });
     // After a failover, the deletion can reach a node that lacks the admission. lives/ checks the repair of that.
     const hasStayed = plan.partitions > 1 ? !world.wasUnsettled({ from, until: Infinity }) : connection === connections;
     if (admitted !== 'done' || ended !== 'done' || !hasStayed) return;
     if (!(await hangUp)) throw new CheckFailed(`overtaken: the hang-up of ${id} has found no call`);
     world.noteTrial('hang-up behind a debit');
   });
-  return async () => undefined;
+  const isBack = ([id, period]: [string, Period]): boolean =>
+    readEverywhere(world, id, (store) => store.collection('admitted').get(id)).some(
+      ({ value }) => value !== undefined,
+    ) && !excuse(world, 'unsaved write', `the hang-up of ${id}`, world.exposure.mayBeLost(id, period));
+  return () =>
+    world.eventually('returned', () => hungUp.entries().find(isBack)?.[0].concat(' exists after its hang-up'));
 };

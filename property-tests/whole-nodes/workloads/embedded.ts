@@ -10,7 +10,7 @@ const ROUND_MS = 200;
 export const embedded: Workload = async (world) => {
   const programs = new Programs(world);
   await programs.writeFirstData();
-  world.onCrash.add((process) => programs.excuseLosses(process));
+  world.onCrash.add((process, _, losesFolder) => programs.noteCrash(process, losesFolder));
   world.onMap.add((process) => programs.noteMap(process));
   world.runIn(world.loop.operator, async () => {
     for (;;) {
@@ -83,23 +83,24 @@ class Programs {
       for (const { partition } of this.#ledgers) this.#world.emptiedPartitions.add(partition);
   }
 
-  /** With disks, a crash may take the own writes that were not synced. Without, those that no other copy has. */
-  excuseLosses(ended: Process): void {
-    excuse(this.#world, 'unsaved write');
+  /** A crash may take the writes that no other copy has, unless the disk of their own node had confirmed them. */
+  noteCrash(ended: Process, losesFolder: boolean): void {
     for (const ledger of this.#ledgers) {
-      if (this.#world.plan.hasDisks) {
-        for (const write of ledger.writes) write.mayBeLost ||= write.by === ended && !write.isOnDisk();
-      } else if (ended.partitions?.held.has(ledger.partition) ?? ended.node !== undefined) {
-        const survivors = this.#world.survivorsOf(ledger.partition);
-        for (const write of ledger.writes) write.mayBeLost ||= !survivors.some(({ store }) => ledger.has(store, write));
-      }
+      const hasFolder = this.#world.plan.hasDisks && !losesFolder;
+      if (hasFolder) for (const write of ledger.writes) write.isUnsaved ||= write.by === ended && !write.isOnDisk();
+      if (!hasFolder && !(ended.partitions?.held.has(ledger.partition) ?? ended.node !== undefined)) continue;
+      const survivors = this.#world.survivorsOf(ledger.partition);
+      for (const write of ledger.writes)
+        write.mayBeLost ||= (!hasFolder || write.isUnsaved) && !survivors.some(({ store }) => ledger.has(store, write));
     }
   }
 
   checkFinal(): void {
     for (const process of this.#world.running)
       for (const holding of holdingsOf(process))
-        this.#world.loop.inspect(process, () => this.#ledgerOf(holding).checkFinal(holding.node.store, process.name));
+        this.#world.loop.inspect(process, () =>
+          this.#ledgerOf(holding).checkFinal(this.#world, holding.node.store, process.name),
+        );
   }
 
   #ledgerOf({ partition }: Holding): Ledger {
@@ -123,7 +124,8 @@ class Programs {
       if (!hasCode(error)) throw error;
       const isServing = process.isEnding !== true && holdingsOf(process).some((one) => one.parts === parts);
       const isFull = error.code === 'OUT_OF_MEMORY' && this.#world.mayHaveBeenFull(this.#world.loop.now);
-      if (!isServing || parts.engine.isFenced || excuse(this.#world, 'full', isFull)) return;
+      const what = `the write in ${process.name} at ${this.#world.loop.now.toFixed(1)}`;
+      if (!isServing || parts.engine.isFenced || excuse(this.#world, 'full', what, isFull)) return;
       throw new CheckFailed(`serves: ${process.name} is ready, but refuses its own program: ${error.message}`);
     }
     if (isDropped) throw new CheckFailed(`dropped: ${process.name} wrote to a dropped copy of partition ${partition}`);

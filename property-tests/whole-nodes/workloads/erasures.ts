@@ -3,13 +3,12 @@
  * another tenant in one transaction, and is delivered twice. The other tenant's count stays exact, and at the end no
  * backup names the erased one.
  */
-import { DEFAULT_ID_RETENTION_MS } from '../../../src/base/limits.js';
 import type { Database } from '../../../src/client/index.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
-import { Client, outcomeOf } from '../clients.js';
-import { excuse } from '../excuses.js';
+import { Client } from '../clients.js';
 import { settle } from '../settling.js';
 import { hasCode, type Process, type World } from '../world.js';
+import { Receipts } from './receipts.js';
 import { findOutside, readEverywhere, type Workload } from './workload.js';
 
 const ERASED = '{erasures}acme/';
@@ -25,7 +24,7 @@ function erase(world: World, at: Process): Promise<readonly string[]> {
   });
 }
 
-function book(world: World, db: Database, id: string): Promise<unknown> {
+function book(bookings: Receipts, db: Database, id: string): Promise<unknown> {
   const booking = db.transaction(
     (tx) => {
       tx.set(BOOKED).add(id);
@@ -33,7 +32,7 @@ function book(world: World, db: Database, id: string): Promise<unknown> {
     },
     { id },
   );
-  return outcomeOf(world, `book ${id}`, booking);
+  return bookings.deliver(id, booking);
 }
 
 async function backupAt(world: World, at: Process): Promise<Buffer> {
@@ -46,14 +45,14 @@ async function backupAt(world: World, at: Process): Promise<Buffer> {
 
 /** It needs a plan without partitions. */
 export const erasures: Workload = async (world) => {
-  const { loop, plan, random } = world;
+  const { loop, random } = world;
+  const bookings = new Receipts(world, BOOKED);
   const client = new Client(world, 'switch');
   const clients = [await client.connect(), await client.connect()];
   let calls = 0;
   client.repeat(500, async () => {
-    await book(world, random.pick(clients), `#${++calls}`);
-    if (!excuse(world, 'forgotten id', plan.idRetentionMs < DEFAULT_ID_RETENTION_MS))
-      await book(world, random.pick(clients), `#${random.between(1, calls)}`);
+    await book(bookings, random.pick(clients), `#${++calls}`);
+    if (world.doIdsLast) await book(bookings, random.pick(clients), `#${random.between(1, calls)}`);
   });
   // A node may end before it answers, so nothing waits for these.
   world.runIn(loop.operator, async () => {
@@ -69,7 +68,10 @@ export const erasures: Workload = async (world) => {
   return async () => {
     await world.eventually('erasures', () => {
       const booked = readEverywhere(world, BOOKED, (store) => store.set(BOOKED).size())[0]!.value;
-      return findOutside(world, CALLS, (store) => store.counter(CALLS).value(), booked);
+      return (
+        bookings.findWrongId((store) => store.set(BOOKED).values()) ??
+        findOutside(world, CALLS, (store) => store.counter(CALLS).value(), booked)
+      );
     });
     const waiting = await erase(world, world.running[0]!);
     await settle(world);

@@ -3,12 +3,13 @@
  * itself. The set `events` changes in the same transaction, so it tells which events have survived.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { DEFAULT_ID_RETENTION_MS } from '../../../src/base/limits.js';
 import type { Database } from '../../../src/client/index.js';
 import type { Store } from '../../../src/store/api/store.js';
 import { Client, outcomeOf } from '../clients.js';
 import { excuse } from '../excuses.js';
 import type { World } from '../world.js';
+import { explain } from './doubts.js';
+import { Receipts } from './receipts.js';
 import { readEverywhere, type Workload } from './workload.js';
 
 /** Fewer than the log and the top keep. */
@@ -42,9 +43,20 @@ function deliver(db: Database, event: number): Promise<unknown> {
   return db.transaction(write, { id: `event ${event}`, ...(event % 2 === 0 && { scope: 'every type' }) });
 }
 
+/** The events that count, as often as they may. The log shows which ones count twice. */
+function eventsIn(world: World, store: Store, deliveries: Receipts): number[] {
+  const logged = valuesOf(store.log(keyOf('log')).last(2 * MAX_EVENTS));
+  const mayRepeat = (event: number): boolean =>
+    [...deliveries.done, ...deliveries.unknown].some(
+      (one) => one.amount === event && excuse(world, 'given up', one.what, world.exposure.mayBeGivenUp(one)),
+    );
+  const repeated = logged.filter((event, i) => event === logged[i - 1] && mayRepeat(event));
+  return ascending([...store.set(keyOf('events')).values(), ...repeated]);
+}
+
 /** Describes the first type that differs from the events. */
-function findWrongType(world: World, store: Store): string | undefined {
-  const events = ascending(store.set(keyOf('events')).values());
+function findWrongType(world: World, store: Store, deliveries: Receipts): string | undefined {
+  const events = eventsIn(world, store, deliveries);
   const [sum, items] = [sumOf(events), events.map(itemOf).sort()];
   const { count = 0, sum: measured = 0 } = store.quantiles(keyOf('quantiles')).summary() ?? {};
   const top = store.top(keyOf('top')).largest();
@@ -68,8 +80,11 @@ function findWrongType(world: World, store: Store): string | undefined {
   };
   // The undoing of a deposit needs its rights.
   const balance = store.bounded(keyOf('bounded'), { min: 0 }).value();
-  if (!excuse(world, 'frozen rights', balance > sum && world.incidents.hasCrashSince(0)))
-    figures['bounded'] = [balance, sum];
+  const stuck = deliveries.repeats(
+    'frozen rights',
+    (event) => world.exposure.wasDisturbed(event) && world.incidents.hasCrashSince(event.from),
+  );
+  if (!explain(world, balance - sum, stuck)) figures['bounded'] = [balance, sum];
   const [type, [shown, expected] = []] = Object.entries(figures).find(([, [a, b]]) => !isDeepStrictEqual(a, b)) ?? [];
   return type && `the ${type} shows ${JSON.stringify(shown)}, instead of ${JSON.stringify(expected)}`;
 }
@@ -90,27 +105,31 @@ function findRepeated(store: Store): string | undefined {
 export const everyType: Workload = async (world: World) => {
   const client = new Client(world, 'consumer');
   const [db, elsewhere] = [await client.connect(), await client.connect({}, world.random.pick(world.running).name)];
+  const deliveries = new Receipts(world, keyOf('events'));
   let events = 0;
   client.repeat(1_200, async () => {
     if (events === MAX_EVENTS) return;
     const event = ++events;
-    const isRepeated = !excuse(world, 'forgotten id', world.plan.idRetentionMs < DEFAULT_ID_RETENTION_MS);
-    const writes = [
-      ...(isRepeated ? [db, elsewhere] : [db]).map((consumer) => deliver(consumer, event)),
+    const consumers = world.doIdsLast ? [db, elsewhere] : [db];
+    const delivered = consumers.map((consumer) =>
+      deliveries.deliver(`event ${event}`, deliver(consumer, event), event),
+    );
+    const plain = [
       db.list(keyOf('plain list')).append(event),
       db.stream(keyOf('plain stream')).append(event),
       db.top(keyOf('plain top')).add(String(event)),
     ];
-    await Promise.all(writes.map((write, i) => outcomeOf(world, `write ${i} of event ${event}`, write)));
+    await Promise.all([
+      ...delivered,
+      ...plain.map((write, i) => outcomeOf(world, `write ${i} of event ${event}`, write)),
+    ]);
   });
+  const findWrong = (store: Store): string | undefined =>
+    findWrongType(world, store, deliveries) ?? findRepeated(store);
   return () =>
     world.eventually('once', () => {
-      const wrong = readEverywhere(
-        world,
-        keyOf(''),
-        (store) => findWrongType(world, store) ?? findRepeated(store),
-      ).find(({ value }) => value !== undefined);
-      if (wrong === undefined || excuse(world, 'given up', world.evicted.size > 0 && world.mayHaveBeenFull(0))) return;
-      return `at ${wrong.node}, ${wrong.value}`;
+      const wrong = readEverywhere(world, keyOf(''), findWrong).find(({ value }) => value !== undefined);
+      if (wrong !== undefined) return `at ${wrong.node}, ${wrong.value}`;
+      return deliveries.findWrongId((store) => ascending(store.set(keyOf('events')).values()).map((n) => `event ${n}`));
     });
 };

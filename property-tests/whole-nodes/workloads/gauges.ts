@@ -1,12 +1,12 @@
 /** A gauge counts each client once, and only while it is there. */
 import { DEFAULT_GRACE_MS } from '../../../src/node/runtime/config.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
-import { excuse } from '../excuses.js';
 import { Client, outcomeOf, RedisConnection } from '../clients.js';
 import { ANY_NODE } from '../environment/network.js';
 import { settle } from '../settling.js';
 import type { World } from '../world.js';
-import { findOutside, type Workload } from './workload.js';
+import { type Doubt, findUnexplained } from './doubts.js';
+import { findOutside, readEverywhere, type Workload } from './workload.js';
 
 /** Its reply is too long, which undoes the transaction. */
 const UNDONE = [
@@ -44,12 +44,17 @@ export const gauges: Workload = async (world) => {
   await world.eventually('gauge', () => findWrong(world, 'present', 101));
   if (plan.severity === 'handovers')
     new Client(world, 'wallboard').repeat(100, async () => {
-      const wrong = findWrong(world, 'present', 101);
       if (world.wasUnsettled({ from: world.loop.now, until: Infinity })) world.noteTrial('gauge in a handover');
       // A short grace period explains a dip, but no share that counts twice.
-      const hasDipped = findOutside(world, 'present', (store) => store.gauge('present').value(), 0, 101) === undefined;
-      if (wrong !== undefined && !excuse(world, 'short grace', hasDipped && plan.graceMs < DEFAULT_GRACE_MS))
-        throw new CheckFailed(`gauge: ${wrong}`);
+      const shortLived = plan.graceMs < DEFAULT_GRACE_MS && world.faults.length > 0 ? [1, 100] : [];
+      const dips = shortLived.map((unit): Doubt => ({
+        what: `the share of ${unit}`,
+        amount: -unit,
+        excuse: 'short grace',
+      }));
+      const copies = readEverywhere(world, 'present', (store) => store.gauge('present').value());
+      const wrong = findUnexplained(world, 'present', copies, 101, dips);
+      if (wrong !== undefined) throw new CheckFailed(`gauge: ${wrong}`);
     });
   const redis = new RedisConnection(world, () => ANY_NODE);
   new Client(world, 'switch').repeat(2_000, async () => {

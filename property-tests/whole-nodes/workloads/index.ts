@@ -53,6 +53,8 @@ const AIMED: Readonly<Record<string, Workload>> = {
   winners,
 };
 
+export const WORKLOAD_NAMES = Object.keys({ ...WORKLOADS, ...AIMED });
+
 /** Each seed omits some, which makes it cheaper and leaves nodes idle at other moments. */
 export function chooseWorkloads(world: World): Workload[] {
   const { plan, random } = world;
@@ -65,6 +67,6 @@ export function chooseWorkloads(world: World): Workload[] {
   return names.map((name) => {
     const all = { ...WORKLOADS, ...AIMED };
     if (name in all) return all[name] as Workload;
-    throw new Error(`unknown workload ${name}; there are: ${Object.keys(all).join(', ')}`);
+    throw new Error(`unknown workload ${name}; there are: ${WORKLOAD_NAMES.join(', ')}`);
   });
 }

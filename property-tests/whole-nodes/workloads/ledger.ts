@@ -8,6 +8,8 @@ import type { Store } from '../../../src/store/api/store.js';
 import type { Random } from '../../../src/testing/random.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import type { Owner } from '../environment/event-loop.js';
+import { excuse } from '../excuses.js';
+import type { World } from '../world.js';
 
 interface Write {
   readonly id: string;
@@ -16,6 +18,8 @@ interface Write {
   readonly deletes: string | undefined;
   /** Whether the disk of its copy has confirmed it. */
   isOnDisk: () => boolean;
+  /** Whether its process has crashed before that. */
+  isUnsaved: boolean;
   /** Whether a crash has taken it, which no design could prevent. */
   mayBeLost: boolean;
 }
@@ -45,7 +49,7 @@ export class Ledger {
       if (deletes === undefined) store.register(this.#tag + id).set(id);
       else store.register(this.#tag + deletes).delete();
     });
-    const write = { id, by, deletes, isOnDisk: () => false, mayBeLost: false };
+    const write = { id, by, deletes, isOnDisk: () => false, isUnsaved: false, mayBeLost: false };
     this.writes.push(write);
     return write;
   }
@@ -64,13 +68,14 @@ export class Ledger {
   }
 
   /** The checks that hold after the cluster has settled. */
-  checkFinal(store: Store, node: string): void {
+  checkFinal(world: World, store: Store, node: string): void {
     this.checkServing(store, node);
     const present = new Set(this.writes.filter((write) => this.has(store, write)));
     const deleted = new Set([...present].map(({ deletes }) => deletes));
     for (const write of this.writes) {
       const { id, by, deletes, mayBeLost } = write;
-      if (!present.has(write) && !mayBeLost) this.#fail('lost', node, `lacks write ${id} of ${by.name}`);
+      if (!present.has(write) && !excuse(world, 'unsaved write', `write ${this.#tag}${id}`, mayBeLost))
+        this.#fail('lost', node, `lacks write ${id} of ${by.name}`);
       const isExpected = present.has(write) && deletes === undefined && !deleted.has(id);
       if (this.#hasKey(store, id) === isExpected) continue;
       if (isExpected) this.#fail('lost', node, `lacks the key of write ${id}`);

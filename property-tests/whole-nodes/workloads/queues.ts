@@ -6,12 +6,14 @@ import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { excuse } from '../excuses.js';
 import { Client, RedisConnection } from '../clients.js';
 import { GLOBAL_PORT, PORT } from '../environment/network.js';
-import type { Incident } from '../incidents.js';
+import type { Incident, Period } from '../incidents.js';
 import { regionOf, type World } from '../world.js';
 import { Custody } from './custody.js';
-import { findOutside, type Workload } from './workload.js';
+import { type Doubt, findUnexplained } from './doubts.js';
+import { readEverywhere, type Workload } from './workload.js';
 
 const JOBS = '{q}jobs';
+const IDS = '{q}ids';
 const LOCK_MS = 1_000;
 
 export const queues: Workload = async (world) => {
@@ -28,6 +30,7 @@ export const queues: Workload = async (world) => {
 
 interface Grant {
   readonly sentAt: number;
+  readonly answeredAt: number;
   /** The region whose usual port has answered, or none for the global port. A redirection can leave a region. */
   readonly region: string | undefined;
   /** Whether `WAIT` has confirmed it at all copies. */
@@ -39,8 +42,9 @@ class Queue {
   readonly #world: World;
   readonly #grants = new Map<string, Grant>();
   readonly #jobs: Custody;
-  /** When each answered `INCR` was sent. */
-  readonly #ids: number[] = [];
+  /** Each answered `INCR`. */
+  readonly #ids: Period[] = [];
+  #sentIds = 0;
 
   constructor(world: World, isGlobal: boolean) {
     this.#world = world;
@@ -88,15 +92,18 @@ class Queue {
   }
 
   async work(redis: RedisConnection): Promise<void> {
-    const { evicted, loop, plan, random } = this.#world;
+    const { evicted, exposure, loop, plan, random } = this.#world;
     const [lock, job, sentAt] = [`{q}lock${Math.floor(loop.now / LOCK_MS)}`, this.#jobs.writes.size, loop.now];
     const copies = (plan.regions.length > 1 ? plan.regions.length : plan.nodes) - 1;
     const waits = plan.severity === 'crashes' && !this.#hasQuorum && plan.partitions === 1;
-    const command = random.pick(['INCR {q}ids', 'INCR {q}ids', `SET ${lock} ${job} NX`, `SADD ${JOBS} ${job}`]);
+    const command = random.pick([`INCR ${IDS}`, `INCR ${IDS}`, `SET ${lock} ${job} NX`, `SADD ${JOBS} ${job}`]);
     if (command.startsWith('SADD')) this.#jobs.expect(job);
+    if (command.startsWith('INCR')) this.#sentIds++;
     const [reply, confirmed] = await redis.send(command, ...(waits ? [`WAIT ${copies} 500`] : []));
+    exposure.sample();
     const grant = {
       sentAt,
+      answeredAt: loop.now,
       region: this.isGlobal || reply === undefined ? undefined : regionOf(redis.node),
       isEverywhere: confirmed === copies,
     };
@@ -107,7 +114,8 @@ class Queue {
     } else if (command.startsWith('SADD')) this.#jobs.noteAnswer(job, 'done', this.#hasQuorum ? 1 : 0);
     else if (reply === 'OK') this.#noteGrant(lock, grant);
     else if (typeof reply === 'number') {
-      this.#ids.push(sentAt);
+      if (reply > this.#sentIds) throw new CheckFailed(`jobs: ${this.#sentIds} increments have led to the ID ${reply}`);
+      this.#ids.push({ from: sentAt, until: loop.now });
       this.#noteGrant(`the ID ${reply}`, grant);
     }
   }
@@ -115,18 +123,7 @@ class Queue {
   #noteGrant(name: string, grant: Grant): void {
     const world = this.#world;
     const earlier = this.#grants.get(name);
-    const hasStartedEarly = ({ sentAt }: Grant): boolean =>
-      world.incidents.since(sentAt, 'early start').some(({ from }) => from >= sentAt);
-    if (
-      earlier !== undefined &&
-      earlier.region === grant.region &&
-      !excuse(
-        world,
-        'second primary',
-        this.#mayRepeat({ ...earlier, sentAt: Math.min(earlier.sentAt, grant.sentAt) }),
-      ) &&
-      !excuse(world, 'late primary', !this.#hasQuorum && !earlier.isEverywhere && hasStartedEarly(earlier))
-    )
+    if (earlier !== undefined && earlier.region === grant.region && !this.#isRepeatExcused(name, earlier, grant))
       throw new CheckFailed(`granted: ${name} was given out twice`);
     if (earlier?.isEverywhere !== true) this.#grants.set(name, grant);
     if (world.faults.length === 0 || this.#mayRepeat(grant)) return;
@@ -135,14 +132,33 @@ class Queue {
       world.noteTrial('crash with automatic failover');
   }
 
+  /** A grant that all nodes had before a fault is never repeated. */
+  #isRepeatExcused(name: string, earlier: Grant, later: Grant): boolean {
+    const world = this.#world;
+    const sentAt = Math.min(earlier.sentAt, later.sentAt);
+    const period = { from: sentAt, until: earlier.answeredAt };
+    if (!world.exposure.wasDisturbed(period) && !world.exposure.mayBeLost(JOBS, period)) return false;
+    const hasStartedEarly = world.incidents
+      .since(earlier.sentAt, 'early start')
+      .some(({ from }) => from >= earlier.sentAt);
+    return (
+      excuse(world, 'second primary', name, this.#mayRepeat({ ...earlier, sentAt })) ||
+      excuse(world, 'late primary', name, !this.#hasQuorum && !earlier.isEverywhere && hasStartedEarly)
+    );
+  }
+
   /** Only a crash loses writes: those of two primaries merge. In a handover, an unanswered command was not executed. */
   async checkFinal(): Promise<void> {
     const world = this.#world;
     await this.#jobs.checkFinal();
     const losesNone = this.#hasQuorum && world.plan.severity === 'crashes';
-    const least = this.#ids.filter((from) => losesNone || !world.incidents.hasCrashSince(from)).length;
-    const most = world.plan.severity === 'handovers' ? this.#ids.length : Infinity;
-    const wrong = findOutside(world, '{q}ids', (store) => store.counter('{q}ids').value(), least, most);
+    const losses = this.#ids
+      .filter((id) => !losesNone && world.exposure.mayBeLost(IDS, id))
+      .map(({ from }): Doubt => ({ what: `the INCR at ${from.toFixed(1)}`, amount: -1, excuse: 'unsaved write' }));
+    const amount = world.plan.severity === 'handovers' ? 0 : this.#sentIds - this.#ids.length;
+    const doubts = [...losses, { what: 'unanswered', amount, isPartial: true }];
+    const copies = readEverywhere(world, IDS, (store) => store.counter(IDS).value());
+    const wrong = findUnexplained(world, IDS, copies, this.#ids.length, doubts);
     if (wrong !== undefined) throw new CheckFailed(`jobs: ${wrong}`);
   }
 }

@@ -3,9 +3,10 @@
  * side of a cut has seen expire, nothing is missing afterwards, also if an operator has evicted the node meanwhile.
  */
 import { partitionOfKey } from '../../../src/base/hash-slot.js';
-import { excuse } from '../excuses.js';
+import { type Excuse, excuse } from '../excuses.js';
 import { hasCode, holdingsOf, type Process, type World } from '../world.js';
-import { findOutside, type Workload } from './workload.js';
+import { type Doubt, findUnexplained } from './doubts.js';
+import { findOutside, readEverywhere, type Workload } from './workload.js';
 
 const ROUND_MS = 500;
 const SHORT_MS = 3_000;
@@ -15,7 +16,11 @@ class Holder {
   readonly #world: World;
   readonly #process: Process;
   readonly #key: string;
-  #booked = 0;
+  /** When each increment was made. */
+  readonly #booked: number[] = [];
+  /** So many of them had reached other nodes, when one of those crashed while this one was cut off. */
+  #relayed = 0;
+  #mostElsewhere = 0;
   #expiresAt = Infinity;
   #hasLapsed = false;
   #wasCutOff = false;
@@ -30,7 +35,8 @@ class Holder {
   renew(): void {
     const [world, key, { name, node }] = [this.#world, this.#key, this.#process];
     const isCutOff = [...world.network.cuts].some((sides) => sides.some((side) => side.includes(name)));
-    this.#wasCutOff ||= isCutOff && this.#booked > 0;
+    this.#wasCutOff ||= isCutOff && this.#booked.length > 0;
+    this.#noteRelay(isCutOff);
     const ttl = isCutOff || world.isHealed ? LONG_MS : SHORT_MS;
     const partition = partitionOfKey(key, this.#process.partitions?.count ?? 1);
     const store = holdingsOf(this.#process).find((one) => one.partition === partition)?.node.store;
@@ -38,28 +44,57 @@ class Holder {
     this.#hasLapsed ||= world.loop.now > this.#expiresAt - ROUND_MS;
     try {
       node.parts.engine.lease(name, ttl);
-      if (this.#booked === 0) store.presence(`${key}/calls`).join('call', {}, { lease: name });
+      if (this.#booked.length === 0) store.presence(`${key}/calls`).join('call', {}, { lease: name });
       store.counter(key).increment(1, { ttl });
-      [this.#booked, this.#expiresAt] = [this.#booked + 1, world.loop.now + ttl];
+      this.#booked.push(world.loop.now);
+      this.#expiresAt = world.loop.now + ttl;
     } catch (error) {
       if (!hasCode(error)) throw error;
       this.#hasLapsed ||= ttl === SHORT_MS && this.#expiresAt - world.loop.now > SHORT_MS;
     }
   }
 
-  async check(): Promise<void> {
+  /** Only the nodes that have an increment can remove it, and only a crash makes them forget who else has it. */
+  #noteRelay(isCutOff: boolean): void {
     const [world, key] = [this.#world, this.#key];
-    const { incidents } = world;
+    for (const { node, value } of readEverywhere(world, key, (store) => store.counter(key).value()))
+      if (node !== this.#process.name) this.#mostElsewhere = Math.max(this.#mostElsewhere, value);
+    const crashes = world.incidents.since(world.loop.now, 'crash');
+    if (isCutOff && crashes.length > 0) this.#relayed = this.#mostElsewhere;
+  }
+
+  /** An expiry removes the first increments, and the call with them. */
+  #doubts(): (Doubt & { excuse: Excuse })[] {
+    const inEviction = this.#booked.findLastIndex((at) =>
+      this.#world.exposure.mayBeGivenUp({ from: at, until: at + 1 }),
+    );
+    const counts = [['crashed relay', this.#relayed] as const, ['given up', inEviction + 1] as const];
+    return counts
+      .filter(([, count]) => count > 0)
+      .map(([name, n]) => ({
+        what: `the first ${n} renewals of ${this.#key}`,
+        amount: -n,
+        excuse: name,
+        isPartial: true,
+      }));
+  }
+
+  #findWrong(): string | undefined {
+    const [world, key, doubts] = [this.#world, this.#key, this.#doubts()];
+    const sums = readEverywhere(world, key, (store) => store.counter(key).value());
+    const endless = readEverywhere(world, key, (store) => store.ttl(key)).find(({ value }) => value === Infinity);
+    if (endless !== undefined) return `${key} has no expiry at ${endless.node}`;
+    const ended = findOutside(world, `${key}/calls`, (store) => store.presence(`${key}/calls`).count(), 1);
+    if (ended !== undefined && !doubts.some((one) => excuse(world, one.excuse, `the call of ${key}`))) return ended;
+    return findUnexplained(world, key, sums, this.#booked.length, doubts);
+  }
+
+  async check(): Promise<void> {
+    const world = this.#world;
     // Otherwise the key has rightly expired: its holder has ended, or came too late.
     if (!this.#process.isAlive || this.#hasLapsed || this.#expiresAt < world.loop.now + LONG_MS / 2) return;
-    if (this.#booked === 0 || excuse(world, 'crashed relay', this.#wasCutOff && incidents.hasCrashSince(0))) return;
-    if (excuse(world, 'given up', world.evicted.size > 0 && world.mayHaveBeenFull(0))) return;
-    await world.eventually(
-      'renewed',
-      () =>
-        findOutside(world, key, (store) => store.counter(key).value(), this.#booked) ??
-        findOutside(world, `${key}/calls`, (store) => store.presence(`${key}/calls`).count(), 1),
-    );
+    if (this.#booked.length === 0) return;
+    await world.eventually('renewed', () => this.#findWrong());
     if (this.#wasCutOff) world.noteTrial('renewed in a cut');
   }
 }

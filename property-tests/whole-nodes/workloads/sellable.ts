@@ -1,14 +1,16 @@
 /** A balance that is paid in, spent and given credit is never overdrawn, and only what crashes explain is frozen. */
-import type { Store } from '../../../src/store/api/store.js';
+import type { BoundedOptions } from '../../../src/store/data-types/handles/bounded.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { excuse } from '../excuses.js';
 import { Client, outcomeOf } from '../clients.js';
 import { contend, contendForDeposit } from './debits.js';
-import { noteSoldOut, watchForgetfulCrashes } from './stock.js';
+import { type Doubt, explain, sumOfAmounts } from './doubts.js';
+import { Receipts } from './receipts.js';
+import { erasedUses, noteSoldOut, watchForgetfulCrashes } from './stock.js';
 import { readEverywhere, type Workload } from './workload.js';
 import { converge, settle } from '../settling.js';
 import { holdingsOf, type World } from '../world.js';
-import { SAVED_MS } from './custody.js';
+import { SAVED_MS } from '../incidents.js';
 import { finish } from '../../../src/base/steps.js';
 import type { Database } from '../../../src/client/index.js';
 
@@ -60,9 +62,12 @@ class FrozenRights {
     const world = this.#world;
     const freeShare = Math.min(this.#freeShare, hasRevokedLog(world) ? 1 / 2 : 1);
     const most = Math.ceil((1 - freeShare) * allRights + freeShare * this.#depositsInCuts) + 2 * this.#lostUses;
-    if (frozen > most && !excuse(world, 'move in a split', this.#hasMovedInSplit && frozen <= most + allRights / 2))
+    if (
+      frozen > most &&
+      !excuse(world, 'move in a split', KEY, this.#hasMovedInSplit && frozen <= most + allRights / 2)
+    )
       throw new CheckFailed(`frozen: ${frozen} of ${allRights} rights, but crashes explain only ${most}`);
-    excuse(world, 'frozen rights', frozen > 0);
+    excuse(world, 'frozen rights', `${frozen} of ${KEY}`, frozen > 0);
     if (world.incidents.hasCrashSince(0) && most < allRights) world.noteTrial('frozen rights');
     noteSoldOut(world);
   }
@@ -100,16 +105,51 @@ async function recoverAndSell(world: World, client: Client, balance: ReturnType<
   });
 }
 
+/** Sells until a refusal. Returns the frozen rights, unless those of several evicted nodes make them unknown. */
+async function sellOut(
+  world: World,
+  client: Client,
+  balance: ReturnType<Database['bounded']>,
+  limits: BoundedOptions,
+  noteSale: (n: number) => void,
+): Promise<number | undefined> {
+  let most = Infinity;
+  let frozen: number | undefined;
+  await world.eventually('sellable', async () => {
+    // The operator evicts a destroyed node once it counts as down.
+    await settle(world);
+    const doubts = readEverywhere(world, KEY, (store) => store.bounded(KEY, limits).lost().down).map(
+      ({ value }) => value,
+    );
+    const doubt = doubts.reduce((sum, n) => sum + n, 0);
+    const left = (await client.run(() => balance.value())) + CREDIT - doubt;
+    // Rights that exist twice hide behind the doubt, so go on until a refusal.
+    const n = Math.max(1, Math.min(most, Math.ceil(left / 1.1)));
+    const outcome = await client.run(() => outcomeOf(world, `spend ${n}`, balance.decrement(n, { timeoutMs: 1_000 })));
+    if (outcome === 'done') noteSale(n);
+    if (wereSeveralEvicted(world)) {
+      if (outcome !== 'done') most = n >> 2;
+      return most === 0 ? undefined : `${left} are left`;
+    }
+    if (left > 0 || outcome === 'done') return `${left} cannot be spent beside the doubt of ${doubts.join(' + ')}`;
+    frozen = doubt;
+    return undefined;
+  });
+  return frozen;
+}
+
 export const sellable: Workload = async (world) => {
   const { loop, plan, random } = world;
   const limits = { min: 0, initial: random.pick([0, 0, 300]) };
   const mayRepeatRights = watchForgetfulCrashes(world, KEY);
   const frozen = new FrozenRights(world);
-  let [paidIn, repeated, credit, sold] = [limits.initial, 0, 0, 0];
+  const writes = new Receipts(world, KEY);
+  const duplicates: Doubt[] = [];
+  let [paidIn, credit, sold] = [limits.initial, 0, 0];
   const noteSale = (n: number): void => {
     sold += n;
-    if (sold <= paidIn + credit || excuse(world, 'used duplicate', sold <= paidIn + repeated + credit)) return;
-    if (!excuse(world, 'erased use', mayRepeatRights()))
+    const excess = sold - paidIn - credit;
+    if (excess > 0 && !explain(world, excess, [...duplicates, ...(mayRepeatRights() ? erasedUses(writes) : [])]))
       throw new CheckFailed(`oversold: ${sold} of ${paidIn + credit} were spent`);
   };
   for (const client of [new Client(world, 'switch'), new Client(world, 'switch')]) {
@@ -123,62 +163,44 @@ export const sellable: Workload = async (world) => {
         const before = connections;
         paidIn += 40 * n;
         frozen.noteDeposit(40 * n);
-        await outcomeOf(world, `pay in ${40 * n}`, balance.increment(40 * n));
+        await writes.send(`pay in ${40 * n}`, balance.increment(40 * n), 40 * n);
         // Another node may repeat a write whose answer was lost.
-        repeated += 40 * n * (connections - before);
+        const [what, amount] = [`the deposit up to ${paidIn}`, 40 * n * (connections - before)];
+        if (amount > 0) duplicates.push({ what, amount, excuse: 'used duplicate', isPartial: true });
       } else if (random.chance(2)) {
         credit = CREDIT;
         await outcomeOf(world, 'give credit', balance.lowerMin(-CREDIT));
       } else if (
-        (await frozen.during(n, outcomeOf(world, `spend ${n}`, balance.decrement(n, { timeoutMs: 300 })))) === 'done'
+        (await frozen.during(n, writes.send(`spend ${n}`, balance.decrement(n, { timeoutMs: 300 }), -n))) === 'done'
       )
         noteSale(n);
     });
   }
   await loop.pass(plan.hasDisks ? 1_500 : 500);
-  const everywhere = (read: (counter: ReturnType<Store['bounded']>) => number): number[] =>
-    readEverywhere(world, KEY, (store) => read(store.bounded(KEY, limits))).map(({ value }) => value);
   return async () => {
+    await world.eventually('balance', () =>
+      writes.findWrongSum(
+        (store) => store.bounded(KEY, limits).value() - limits.initial,
+        [...writes.losses(), ...duplicates],
+      ),
+    );
     // After all nodes were down without data, the operator confirms the cluster again.
     const [first] = world.running;
     const isForgotten =
       !plan.hasDisks && world.running.every(({ node }) => node?.parts.engine.replica.cluster.knowsAllNodes() === false);
-    if (first !== undefined && excuse(world, 'lost machine', isForgotten))
+    if (first !== undefined && excuse(world, 'lost machine', 'the list of members', isForgotten))
       world.runIn(first, () => first.node?.bootstrap());
     const client = new Client(world, 'last');
     const balance = (await client.connect({}, random.pick(world.running).name)).bounded(KEY, limits);
     credit = CREDIT;
     await client.run(() => balance.lowerMin(-CREDIT));
-    if (!mayRepeatRights()) world.lastChecks.push(() => recoverAndSell(world, client, balance));
+    world.lastChecks.push(() => recoverAndSell(world, client, balance));
     await contendForDeposit(world, client, 'last credit');
     // The operator evicts a destroyed node once it counts as down.
     await settle(world);
-    const isUnclear =
-      excuse(world, 'erased use', mayRepeatRights()) || excuse(world, 'lost machine', wereSeveralEvicted(world));
-    if (!isUnclear && random.chance(50)) noteSale(await contend(world, { key: KEY, limits, min: -CREDIT }));
-    let most = Infinity;
-    await world.eventually('sellable', async () => {
-      // The operator evicts a destroyed node once it counts as down.
-      await settle(world);
-      const doubts = everywhere((counter) => counter.lost().down);
-      const left = (await client.run(() => balance.value())) + CREDIT - doubts.reduce((sum, n) => sum + n, 0);
-      // Rights that exist twice hide behind the doubt, so go on until a refusal.
-      const n = Math.max(1, Math.min(most, Math.ceil(left / 1.1)));
-      const outcome = await client.run(() =>
-        outcomeOf(world, `spend ${n}`, balance.decrement(n, { timeoutMs: 1_000 })),
-      );
-      if (outcome === 'done') noteSale(n);
-      if (wereSeveralEvicted(world)) {
-        if (outcome !== 'done') most = n >> 2;
-        return most === 0 || mayRepeatRights() ? undefined : `${left} are left`;
-      }
-      const isOver = left <= 0 && (outcome !== 'done' || mayRepeatRights());
-      if (isOver && !mayRepeatRights())
-        frozen.check(
-          doubts.reduce((sum, one) => sum + one),
-          paidIn + repeated + credit,
-        );
-      return isOver ? undefined : `${left} cannot be spent beside the doubt of ${doubts.join(' + ')}`;
-    });
+    const isFrozen = excuse(world, 'frozen rights', 'those of several evicted nodes', wereSeveralEvicted(world));
+    if (!isFrozen && random.chance(50)) noteSale(await contend(world, { key: KEY, limits, min: -CREDIT }));
+    const rest = await sellOut(world, client, balance, limits, noteSale);
+    if (rest !== undefined) frozen.check(rest, paidIn + sumOfAmounts(duplicates) + credit);
   };
 };

@@ -39,9 +39,10 @@ async function use(world: World, client: Client, node: string): Promise<string |
 function isExplained(world: World, process: Process, from: number, failure: string): boolean {
   const { incidents } = world;
   const { name } = process;
+  const call = `the call of ${name} at ${from.toFixed(1)}`;
   const isOwn = ({ nodes, until }: Incident): boolean => nodes.includes(name) && until >= from;
   if (!isServing(process) || incidents.since(from, 'pause', 'clients cut').some(isOwn)) return true;
-  if (failure.includes('OUT_OF_MEMORY')) return excuse(world, 'full', world.mayHaveBeenFull(from));
+  if (failure.includes('OUT_OF_MEMORY')) return excuse(world, 'full', call, world.mayHaveBeenFull(from));
   if (process.partitions === undefined) return false;
   const isNear = (node: string): boolean => regionOf(node) === regionOf(name);
   const concernsRegion = ({ kind, nodes, others }: Incident): boolean =>
@@ -53,7 +54,7 @@ function isExplained(world: World, process: Process, from: number, failure: stri
     (one) => !process.partitions!.map.servers(one).some(({ node }) => isNear(node)),
   );
   const wasDisturbed = incidents.since(from, 'crash', 'handover', 'pause', 'cut', 'disk').some(concernsRegion);
-  return excuse(world, 'partition without a copy', isMoving || lacksCopy || wasDisturbed);
+  return excuse(world, 'partition without a copy', call, isMoving || lacksCopy || wasDisturbed);
 }
 
 /** Fails the world unless the node serves, or something has happened to it. */

@@ -1,11 +1,12 @@
 /** A bounded counter is never oversold, and no node shows a value below its limit. */
 import { partitionOfKey } from '../../../src/base/hash-slot.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
-import { excuse } from '../excuses.js';
-import { Client, outcomeOf } from '../clients.js';
-import { isCalm } from '../settling.js';
+import { Client } from '../clients.js';
+import { converge, isCalm } from '../settling.js';
 import type { World } from '../world.js';
-import { SAVED_MS } from './custody.js';
+import { SAVED_MS } from '../incidents.js';
+import { type Doubt, explain } from './doubts.js';
+import { Receipts } from './receipts.js';
 import { findOutside, type Workload } from './workload.js';
 
 const KEY = 'stock';
@@ -39,6 +40,12 @@ export function watchForgetfulCrashes(world: World, key: string): () => boolean 
   return () => haveOverlapped || world.lostPartitions.has(partitionOfKey(key, plan.partitions));
 }
 
+/** The rights of each debit that a crash may have erased can be used again, also in part. */
+export function erasedUses(writes: Receipts): Doubt[] {
+  const debits = writes.losses('erased use').filter(({ amount }) => amount > 0);
+  return debits.map((debit) => ({ ...debit, isPartial: true }));
+}
+
 export function noteSoldOut(world: World): void {
   world.noteTrial(world.incidents.hasCrashSince(0) ? 'sold out after a crash' : 'sold out');
 }
@@ -46,12 +53,13 @@ export function noteSoldOut(world: World): void {
 export const stock: Workload = async (world) => {
   const { loop, plan, random } = world;
   const limits = { min: 0, initial: random.pick([20, 100, 400]) };
+  const sales = new Receipts(world, KEY);
   let sold = 0;
   const mayRepeatRights = watchForgetfulCrashes(world, KEY);
   const check = (): void => {
     const wrong = findOutside(world, KEY, (store) => store.bounded(KEY, limits).value(), 0, limits.initial);
     if (wrong !== undefined) throw new CheckFailed(`oversold: ${wrong}`);
-    if (sold > limits.initial && !excuse(world, 'erased use', mayRepeatRights()))
+    if (sold > limits.initial && !(mayRepeatRights() && explain(world, sold - limits.initial, erasedUses(sales))))
       throw new CheckFailed(`oversold: ${sold} of ${limits.initial} were sold`);
   };
   const finishers: (() => Promise<void>)[] = [];
@@ -59,8 +67,8 @@ export const stock: Workload = async (world) => {
     const db = await client.connect();
     db.on('connected', ({ node }) => world.say(`connected to ${node}`));
     const sell = async (n: number): Promise<boolean> => {
-      const isSold =
-        (await outcomeOf(world, `sell ${n}`, db.bounded(KEY, limits).decrement(n, { timeoutMs: 300 }))) === 'done';
+      const sale = db.bounded(KEY, limits).decrement(n, { timeoutMs: 300 });
+      const isSold = (await sales.send(`sell ${n}`, sale, -n)) === 'done';
       if (isSold) sold += n;
       check();
       return isSold;
@@ -76,6 +84,10 @@ export const stock: Workload = async (world) => {
   await loop.pass(plan.hasDisks ? 1_500 : 500);
   return async () => {
     await Promise.all(finishers.map((finish) => finish()));
+    await converge(world);
+    await world.eventually('balance', () =>
+      sales.findWrongSum((store) => store.bounded(KEY, limits).value() - limits.initial),
+    );
     if (sold > 0 && !mayRepeatRights()) noteSoldOut(world);
   };
 };

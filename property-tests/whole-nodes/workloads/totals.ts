@@ -1,10 +1,11 @@
 /** With `exactlyOnce`, each increment counts once, whatever happens to the nodes, also after the client has closed. */
-import { Client, outcomeOf } from '../clients.js';
+import { Client } from '../clients.js';
 import { converge } from '../settling.js';
-import { findOutside, type Workload } from './workload.js';
+import { Receipts } from './receipts.js';
+import type { Workload } from './workload.js';
 
 export const totals: Workload = async (world) => {
-  const sums = ['billed/a', 'billed/b'].map((key) => ({ key, done: 0, unknown: 0, refused: 0 }));
+  const sums = ['billed/a', 'billed/b'].map((key) => new Receipts(world, key));
   const closers: (() => Promise<void>)[] = [];
   for (const client of [new Client(world, 'biller'), new Client(world, 'biller')]) {
     const db = await client.connect({ exactlyOnce: true, timeout: Infinity });
@@ -14,18 +15,13 @@ export const totals: Workload = async (world) => {
     });
     const bill = async (): Promise<void> => {
       const [sum, amount] = [world.random.pick(sums), world.random.between(1, 999)];
-      const outcome = await outcomeOf(world, `${sum.key} + ${amount}`, db.counter(sum.key).increment(amount));
-      sum[outcome] += amount;
+      await sum.send(`+ ${amount}`, db.counter(sum.key).increment(amount), amount);
     };
     client.repeat(500, () => Promise.all(Array.from({ length: world.random.between(1, 2) }, bill)));
     closers.push(() => client.run(() => db.close()));
   }
   const findWrong = (): string | undefined =>
-    sums
-      .map(({ key, done, unknown }) =>
-        findOutside(world, key, (store) => store.counter(key).value(), done, done + unknown),
-      )
-      .find(Boolean);
+    sums.map((sum) => sum.findWrongSum((store) => store.counter(sum.key).value(), [])).find(Boolean);
   return async () => {
     await world.eventually('total', findWrong);
     await Promise.all(closers.map((close) => close()));

@@ -6,16 +6,24 @@
 import type { Database, Transaction } from '../../../src/client/index.js';
 import { CheckFailed } from '../../../src/testing/simulator/check-failed.js';
 import { Client, type Outcome, outcomeOf } from '../clients.js';
-import { excuse } from '../excuses.js';
+import { type Excuse, excuse } from '../excuses.js';
+import type { Period } from '../incidents.js';
 import { hasCode, type World } from '../world.js';
-import { findOutside, readEverywhere, type Workload } from './workload.js';
+import { type Doubt, findUnexplained } from './doubts.js';
+import { Receipts } from './receipts.js';
+import { Takes } from './takes.js';
+import { readEverywhere, type Workload } from './workload.js';
 
 const [CHAIN, LENGTH, LOCK, DUE, BOOKED] = ['{a}chain', '{a}length', '{b}lock', '{c}due', '{c}booked'];
 const USERS = '{d}users';
 const TIMEOUT_MS = 25_000;
 
-interface Attempt {
+interface Claim extends Period {
   readonly id: string;
+  readonly key: string;
+}
+
+interface Attempt extends Claim {
   /** What only one attempt may win: a value of the chain, or an address. */
   readonly prize: string;
   outcome: Outcome;
@@ -36,14 +44,17 @@ class Contest {
   readonly #world: World;
   readonly #attempts: Attempt[] = [];
   readonly #connections: Database[] = [];
-  readonly #takes = { sum: 0, doubtful: 0 };
+  readonly #deposits: Receipts;
+  readonly #takes: Takes;
   /** The addresses that were registered while a restarted node lacked the index. */
   readonly #unguarded = new Set<string>();
-  #holder: string | undefined;
+  #holder: Claim | undefined;
   #count = 0;
 
   constructor(world: World) {
     this.#world = world;
+    this.#deposits = new Receipts(world, BOOKED);
+    this.#takes = new Takes(world, DUE);
   }
 
   async run(): Promise<void> {
@@ -67,17 +78,22 @@ class Contest {
     return policies.some(({ value }) => value.unique === undefined);
   }
 
-  /** Whether all records of a decision may be gone, or the sides of a cut have given each other up. */
-  get #mayForget(): boolean {
-    const world = this.#world;
-    const { hasDisks, severity, nodes, partitions, regions } = world.plan;
+  /** Why all records of this decision may be gone, or the two sides of a cut may both have decided. */
+  #doubtOf(key: string, decision: Period): Excuse | undefined {
+    const { emptiedPartitions, exposure, hasEvictedHalf, incidents, plan } = this.#world;
+    const { hasDisks, severity, nodes, partitions, regions } = plan;
     const hasMajority = severity === 'crashes' && (partitions === 1 ? nodes : regions.length) >= 3;
-    return (
-      excuse(world, 'lost machine', !hasDisks && !hasMajority && world.incidents.hasCrashSince(0)) ||
-      excuse(world, 'lost machine', world.emptiedPartitions.size > 0) ||
-      excuse(world, 'unsaved write', world.incidents.hasCrashSince(0) && this.#mayBeAlone) ||
-      excuse(world, 'evicted voters', world.hasEvictedHalf)
-    );
+    const mayLoseVoters = (!hasDisks && !hasMajority) || emptiedPartitions.size > 0;
+    if (exposure.mayBeLost(key, decision) && (mayLoseVoters || this.#mayBeAlone)) return 'unsaved write';
+    if (mayLoseVoters && exposure.wasDisturbed(decision) && incidents.hasCrashSince(0)) return 'lost machine';
+    return hasEvictedHalf && exposure.wasInEviction(decision) ? 'evicted voters' : undefined;
+  }
+
+  #isExcused(...claims: readonly Claim[]): boolean {
+    return claims.some((claim) => {
+      const name = this.#doubtOf(claim.key, claim);
+      return name !== undefined && excuse(this.#world, name, claim.id);
+    });
   }
 
   get #mayBeAlone(): boolean {
@@ -89,8 +105,8 @@ class Contest {
     return copies === 1 || faults.some((kind) => /leave|ambush/.test(kind));
   }
 
-  #fail(message: string): void {
-    if (!this.#mayForget) throw new CheckFailed(`winner: ${message}`);
+  #fail(message: string, ...claims: readonly Claim[]): void {
+    if (!this.#isExcused(...claims)) throw new CheckFailed(`winner: ${message}`);
   }
 
   /** Repeats a write with an unknown outcome at other nodes. */
@@ -110,6 +126,7 @@ class Contest {
         isDoubtful ||= error.mayBeDone;
       });
       const outcome = await outcomeAt(world, id, sent);
+      world.exposure.sample();
       if (hasLost) onLoss();
       if (outcome === 'done' && !hasLost) return 'done';
       isDoubtful ||= outcome === 'unknown';
@@ -118,8 +135,15 @@ class Contest {
     return isDoubtful ? 'unknown' : 'refused';
   }
 
-  async #compete(prize: string, db: Database, write: (db: Database, id: string) => Promise<unknown>): Promise<void> {
-    const attempt: Attempt = { id: `${prize.split(' ')[0]}-${++this.#count}`, prize, outcome: 'unknown' };
+  async #compete(
+    key: string,
+    prize: string,
+    db: Database,
+    write: (db: Database, id: string) => Promise<unknown>,
+  ): Promise<void> {
+    const { loop } = this.#world;
+    const name = `${prize.split(' ')[0]}-${++this.#count}`;
+    const attempt: Attempt = { id: name, key, prize, outcome: 'unknown', from: loop.now, until: Infinity };
     const rivals = () => this.#attempts.filter((other) => other !== attempt && other.prize === prize);
     this.#attempts.push(attempt);
     const onLoss = (): void => {
@@ -129,9 +153,10 @@ class Contest {
       if (!isExplained) this.#fail(`${attempt.id} has lost ${prize} to nobody`);
     };
     attempt.outcome = await this.#decide(attempt.id, db, (at) => write(at, attempt.id), onLoss);
-    const other = rivals().find(({ outcome }) => outcome === 'done');
-    if (attempt.outcome === 'done' && other !== undefined && !this.#isUnguarded(prize))
-      this.#fail(`${attempt.id} and ${other.id} have both won ${prize}`);
+    attempt.until = loop.now;
+    for (const other of attempt.outcome === 'done' ? rivals() : [])
+      if (other.outcome === 'done' && !this.#isUnguarded(prize))
+        this.#fail(`${attempt.id} and ${other.id} have both won ${prize}`, other, attempt);
   }
 
   /** Undefined if the key has changed during the read, or the node is out of reach. */
@@ -148,7 +173,7 @@ class Contest {
     if (read === undefined) return;
     const hasId = this.#world.random.chance(70);
     let isSent = false;
-    await this.#compete(`link after ${read.value}`, db, (at, id) => {
+    await this.#compete(CHAIN, `link after ${read.value}`, db, (at, id) => {
       const write = (tx: Transaction): void => {
         tx.register(CHAIN).set(id);
         tx.counter(LENGTH).increment();
@@ -163,14 +188,14 @@ class Contest {
   readonly #register = (db: Database): Promise<void> => {
     const email = `address ${Math.floor(this.#count / 12)}`;
     const noteIndex = (): void => void (this.#lacksIndex && this.#unguarded.add(email));
-    return this.#compete(email, db, (at, id) => {
+    return this.#compete(USERS, email, db, (at, id) => {
       noteIndex();
       return at.collection(USERS).set(id, { email }, { id }).finally(noteIndex);
     });
   };
 
   #isUnguarded(prize: string): boolean {
-    return excuse(this.#world, 'missing index', this.#unguarded.has(prize));
+    return excuse(this.#world, 'missing index', prize, this.#unguarded.has(prize));
   }
 
   /** Anybody releases a lock whose holder has finished, or does not know that it has the lock. */
@@ -184,9 +209,11 @@ class Contest {
         id,
       });
     this.#open.add(id);
+    const from = this.#world.loop.now;
     if ((await this.#decide(id, db, write, () => undefined)) === 'done' && read.value === undefined) {
-      if (this.#holder !== undefined) this.#fail(`${id} has the lock beside ${this.#holder}`);
-      this.#holder = id;
+      const [claim, holder] = [{ id, key: LOCK, from, until: this.#world.loop.now }, this.#holder];
+      if (holder !== undefined) this.#fail(`${id} has the lock beside ${holder.id}`, holder, claim);
+      this.#holder = claim;
       await this.#world.loop.pass(this.#world.random.below(1_000));
       this.#holder = undefined;
     }
@@ -197,11 +224,8 @@ class Contest {
   readonly #collect = async (db: Database): Promise<void> => {
     const [world, id] = [this.#world, `deposit-${++this.#count}`];
     const deposit = db.transaction((tx) => void [tx.set(BOOKED).add(id), tx.counter(DUE).increment()], { id });
-    await outcomeAt(world, id, deposit);
-    const take = db.counter(DUE).take();
-    const outcome = await outcomeAt(world, `take after ${id}`, take);
-    if (outcome === 'done') this.#takes.sum += await take;
-    if (outcome === 'unknown') this.#takes.doubtful++;
+    await this.#deposits.follow(id, outcomeAt(world, id, deposit));
+    await outcomeAt(world, `take after ${id}`, this.#takes.take(db));
   };
 
   async check(): Promise<void> {
@@ -212,7 +236,6 @@ class Contest {
       await client.run(() => this.#advance(db));
       return this.#attempts.at(-1)?.outcome === 'done' ? undefined : 'a lone compare-and-set fails after the faults';
     });
-    if (this.#mayForget) return;
     await world.eventually(
       'winner',
       () => this.#findBrokenChain() ?? this.#findSharedAddress() ?? this.#findWrongRest(),
@@ -225,28 +248,51 @@ class Contest {
     const [{ value: last } = {}] = readEverywhere(this.#world, CHAIN, (store) => store.register<string>(CHAIN).get());
     for (let link = links.get(last ?? ''); link !== undefined; link = links.get(link.prize.split(' ')[2]!))
       chain.push(link);
-    const wrong = [...links.values()].find(
-      (one) => one.outcome !== 'unknown' && chain.includes(one) !== (one.outcome === 'done'),
-    );
-    if (wrong !== undefined) return `${wrong.id} was ${wrong.outcome}, but the chain says otherwise`;
-    return findOutside(this.#world, LENGTH, (store) => store.counter(LENGTH).value(), chain.length);
+    const refused = chain.find(({ outcome }) => outcome === 'refused');
+    if (refused !== undefined) return `${refused.id} was refused, but the chain has it`;
+    // A link that is not in the chain is on a branch. The fork is excused by one of the links that meet there.
+    const forkOf = (link: Attempt): Attempt[] => {
+      const before = links.get(link.prize.split(' ')[2]!);
+      if (before !== undefined && !chain.includes(before)) return [link, ...forkOf(before)];
+      return [link, ...chain.filter(({ prize }) => prize === link.prize)];
+    };
+    const branches = [...links.values()].filter((one) => one.outcome !== 'refused' && !chain.includes(one));
+    const lost = branches.find((one) => one.outcome === 'done' && !this.#isExcused(...forkOf(one)));
+    if (lost !== undefined) return `${lost.id} was done, but the chain lacks it`;
+    const surplus = branches.flatMap((link): Doubt[] => {
+      const name = forkOf(link)
+        .map((one) => this.#doubtOf(CHAIN, one))
+        .find(Boolean);
+      return name === undefined ? [] : [{ what: link.id, amount: 1, excuse: name }];
+    });
+    const lengths = readEverywhere(this.#world, LENGTH, (store) => store.counter(LENGTH).value());
+    return findUnexplained(this.#world, LENGTH, lengths, chain.length, surplus);
   }
 
   #findSharedAddress(): string | undefined {
     const attempts = this.#attempts.filter(({ prize }) => prize.startsWith('address'));
     const exists = ({ id }: Attempt) =>
       readEverywhere(this.#world, USERS, (store) => store.collection(USERS).get(id))[0]!.value !== undefined;
-    const wrong = attempts.find((one) => one.outcome !== 'unknown' && exists(one) !== (one.outcome === 'done'));
+    const isErased = (one: Attempt): boolean => this.#doubtOf(USERS, one) === 'unsaved write' && this.#isExcused(one);
+    const wrong = attempts.find((one) =>
+      exists(one) ? one.outcome === 'refused' : one.outcome === 'done' && !isErased(one),
+    );
     if (wrong !== undefined) return `${wrong.id} was ${wrong.outcome}, but the documents say otherwise`;
-    const emails = attempts.filter(exists).map(({ prize }) => prize);
-    const shared = emails.find((email, i) => emails.indexOf(email) < i && !this.#isUnguarded(email));
-    return shared && `two documents have the ${shared}`;
+    for (const [email, owners] of Map.groupBy(attempts.filter(exists), ({ prize }) => prize))
+      if (owners.length > 1 && !this.#isUnguarded(email) && !this.#isExcused(...owners))
+        return `two documents have the ${email}`;
+    return undefined;
   }
 
   #findWrongRest(): string | undefined {
-    const rest = readEverywhere(this.#world, BOOKED, (store) => store.set(BOOKED).size())[0]!.value - this.#takes.sum;
-    const least = excuse(this.#world, 'take', this.#takes.doubtful > 0) ? -Infinity : rest;
-    return findOutside(this.#world, DUE, (store) => store.counter(DUE).value(), least, rest);
+    const [world, takes] = [this.#world, this.#takes];
+    const booked = readEverywhere(world, BOOKED, (store) => store.set(BOOKED).size())[0]!.value;
+    const repeatable = takes.repeatable((take) => this.#doubtOf(DUE, take) !== undefined);
+    const copies = readEverywhere(world, DUE, (store) => store.counter(DUE).value());
+    return (
+      this.#deposits.findWrongId((store) => store.set(BOOKED).values()) ??
+      findUnexplained(world, DUE, copies, booked - takes.sum, [...takes.undelivered(), ...repeatable])
+    );
   }
 }
 

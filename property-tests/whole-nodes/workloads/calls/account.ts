@@ -12,9 +12,9 @@ import { REMOVED_TIME } from '../../../../src/crdt/row/fields.js';
 import type { Replica } from '../../../../src/store/replica/replica.js';
 import type { Store } from '../../../../src/store/api/store.js';
 import { CheckFailed } from '../../../../src/testing/simulator/check-failed.js';
-import { excuse } from '../../excuses.js';
 import { holdingsOf, type Process, type World } from '../../world.js';
 import { Custody } from '../custody.js';
+import { type Doubt, explain } from '../doubts.js';
 import { describeDifference, readEverywhere } from '../workload.js';
 import { type CallDocument, COLLECTION, ESCALATION, sumOf } from './documents.js';
 
@@ -219,15 +219,27 @@ export class Account {
     const wrong = records.find((call) => !known.has(call.id) && !isDeepStrictEqual(call, this.calls.get(call.id)));
     if (wrong !== undefined) throw new CheckFailed(`calls: ${process.name} has the record ${JSON.stringify(wrong)}`);
     this.#lastRead.set(store, { sign, ids });
-    // An evicted node and its heir can both take a duplicate back, until one of them undoes that.
-    const deficit = this.#world.evicted.size > 0 ? ids.length - (shown.count as number) : 0;
-    const mayBeOvercorrected = deficit > 0 && deficit <= this.custody.countPossibleDuplicates();
-    if (!isReady || excuse(this.#world, 'taken back twice', mayBeOvercorrected)) return ids;
+    if (!isReady || this.#isOvercorrected(ids, shown as Figures)) return ids;
     this.#world.noteTrial('whole transaction');
     const difference = describeDifference(shown, this.figuresOf(ids));
     if (difference !== undefined) throw new CheckFailed(`torn: for ${this.name}, ${process.name} ${difference}`);
     this.#checkExpiry(process, store, ids, known);
     return ids;
+  }
+
+  /** An evicted node and its heir can both take a duplicate back, until one of them undoes that. */
+  #isOvercorrected(ids: readonly number[], shown: Figures): boolean {
+    if (this.#world.evicted.size === 0 || shown.count >= ids.length) return false;
+    // One number holds the count and the revenue.
+    const amountOf = ({ count, revenue }: Figures): number => count * 1e9 + revenue;
+    const doubts = ids
+      .filter((id) => this.custody.mayBeDuplicated(id))
+      .map((id): Doubt => ({
+        what: `call ${id} of ${this.name}`,
+        amount: -amountOf(this.figuresOf([id])),
+        excuse: 'taken back twice',
+      }));
+    return explain(this.#world, amountOf(shown) - amountOf(this.figuresOf(ids)), doubts);
   }
 }
 

@@ -1,5 +1,6 @@
 /** The main job: switches report calls through the SDK. Replicas, reads, subscribers and totals must equal the model. */
 import { CheckFailed } from '../../../../src/testing/simulator/check-failed.js';
+import { excuse } from '../../excuses.js';
 import { converge } from '../../settling.js';
 import type { World } from '../../world.js';
 import type { Durable } from '../custody.js';
@@ -91,7 +92,7 @@ async function truthOf(world: World, customer: Customer, switches: readonly Swit
   const lines = switches.flatMap((one) =>
     one.lines
       .filter((line) => line.account === account)
-      .map((line) => ({ member: line.member, isUp: one !== ended && one.isUp(line, attempts, ids) })),
+      .map((line) => ({ member: line.member, ...(one === ended ? { isUp: false } : one.isUp(line, attempts, ids)) })),
   );
   let members: string[] = [];
   await world.eventually('presence', () => {
@@ -106,11 +107,15 @@ async function truthOf(world: World, customer: Customer, switches: readonly Swit
     const other = copies.find(({ value }) => value.join() !== members.join());
     if (other !== undefined)
       return `${key} has ${other.value.join()} at ${other.node}, and ${members.join()} elsewhere`;
-    const wrong = lines.find(({ member, isUp }) => isUp === !members.includes(member));
+    const wrong = lines.find(
+      ({ member, isUp, unless }) =>
+        isUp === !members.includes(member) && !(unless && excuse(world, unless, `${member} of ${key}`)),
+    );
     return wrong && `${key} ${wrong.isUp === true ? 'lacks' : 'still has'} ${wrong.member}`;
   });
   if (ended === undefined)
-    for (const { isUp } of lines) if (isUp !== undefined) world.noteTrial(isUp ? 'call stays up' : 'call ends');
+    for (const { isUp, unless } of lines)
+      if (isUp !== undefined && unless === undefined) world.noteTrial(isUp ? 'call stays up' : 'call ends');
   const [last] = switches.map((one) => {
     const key = account.key(`last/${one.name}`);
     const { value } = readEverywhere(world, key, (store) => store.register<number>(key).get())[0]!;

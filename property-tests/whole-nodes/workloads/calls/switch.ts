@@ -1,8 +1,7 @@
 /** A telephone switch: it begins and ends calls through the SDK, and remembers what it was told. */
 import type { WriteOptions } from '../../../../src/client/call-options.js';
 import type { Database } from '../../../../src/client/index.js';
-import { DEFAULT_ID_RETENTION_MS } from '../../../../src/base/limits.js';
-import { excuse } from '../../excuses.js';
+import type { Excuse } from '../../excuses.js';
 import { Client, type Outcome, outcomeOf } from '../../clients.js';
 import type { Period } from '../../incidents.js';
 import type { World } from '../../world.js';
@@ -102,24 +101,25 @@ export class Switch {
     return id;
   }
 
-  /** Whether a line must be present at the end; undefined if the manual allows both. */
-  isUp({ join, leave }: Line, attempts: readonly number[], calls: readonly number[]): boolean | undefined {
-    const world = this.#world;
-    const hasSurvived = (signal: Signal, witnesses: readonly number[]): boolean =>
-      signal.outcome === 'done' &&
-      ((signal.witness !== undefined && witnesses.includes(signal.witness) && !this.#mayHaveMoved(signal)) ||
-        !excuse(world, 'unsaved write', world.incidents.hasCrashSince(signal.from)));
-    if (join.outcome === 'refused') return false;
-    if (leave !== undefined && leave.outcome !== 'refused') return hasSurvived(leave, calls) ? false : undefined;
+  /** Whether a line must be present at the end, and what would excuse the opposite. Undefined after an unknown outcome. */
+  isUp(line: Line, attempts: readonly number[], calls: readonly number[]): { isUp?: boolean; unless?: Excuse } {
+    const [{ account, join, leave }, { exposure, incidents, lostPartitions, plan }] = [line, this.#world];
+    const mayBeLost = (signal: Signal, witnesses: readonly number[]): boolean =>
+      (signal.witness === undefined || !witnesses.includes(signal.witness) || this.#mayHaveMoved(signal)) &&
+      exposure.mayBeLost(account.key('sum/up'), signal);
+    if (join.outcome === 'refused') return { isUp: false };
+    const last = leave === undefined || leave.outcome === 'refused' ? join : leave;
+    if (last.outcome === 'unknown') return {};
+    if (mayBeLost(last, last === join ? attempts : calls)) return { isUp: last === join, unless: 'unsaved write' };
+    if (last === leave) return { isUp: false };
     // With partitions, a lease is not in the store of its members, so the witness does not speak for it.
-    const mayLackLease = excuse(world, 'lost machine', world.plan.partitions > 1 && world.lostPartitions.size > 0);
+    if (plan.partitions > 1 && lostPartitions.size > 0 && incidents.since(join.from, 'crash').length > 0)
+      return { isUp: true, unless: 'lost machine' };
     // Another node may lack the last renewals, or have another time.
     const mayHaveLapsed =
       this.#leaseMs < LONG_LEASE_MS &&
       (this.#mayHaveLapsedAt >= join.from || this.#mayHaveMoved({ from: join.from, until: Infinity }));
-    return hasSurvived(join, attempts) && !mayLackLease && !excuse(world, 'lapsed lease', mayHaveLapsed)
-      ? true
-      : undefined;
+    return { isUp: true, ...(mayHaveLapsed && { unless: 'lapsed lease' }) };
   }
 
   /** The values that its register may have: those of `ids` that no later call has overwritten. */
@@ -139,9 +139,8 @@ export class Switch {
 
   /** Delivers its first writes again at the end, when only the hashes of their ids are left. */
   async deliverLate(): Promise<void> {
-    const { plan } = this.#world;
-    const mayBeForgotten = plan.idRetentionMs < DEFAULT_ID_RETENTION_MS || this.#world.mayHaveBeenFull(0);
-    if (excuse(this.#world, 'forgotten id', mayBeForgotten)) return;
+    // A full node forgets ids early.
+    if (!this.#world.doIdsLast || this.#world.mayHaveBeenFull(0)) return;
     const { client, db } = this.standby;
     for (const { custody, id, options, send } of this.#queued) {
       if (!(await custody.checkFinal()).includes(id)) continue;
@@ -191,9 +190,8 @@ export class Switch {
 
   async #escalate(account: Account, call: Call): Promise<void> {
     const [world, { updates }, { id }] = [this.#world, account, call];
-    const mayBeForgotten = this.#billed.get(call) === ANY_TIME && world.plan.idRetentionMs < DEFAULT_ID_RETENTION_MS;
-    if (excuse(world, 'forgotten id', mayBeForgotten) || account.calls.get(id) !== call || updates.writes.has(id))
-      return;
+    const mayBeForgotten = this.#billed.get(call) === ANY_TIME && !world.doIdsLast;
+    if (mayBeForgotten || account.calls.get(id) !== call || updates.writes.has(id)) return;
     if (call.ttl === TWO_DAYS_MS) updates.expect(id);
     const from = world.loop.now;
     const updated = this.db.collection(COLLECTION).update(account.documentId(id), ESCALATION);
@@ -207,6 +205,7 @@ export class Switch {
     const { loop } = this.#world;
     const from = loop.now;
     const [outcome, witness] = await Promise.all([outcomeOf(this.#world, what, write), next]);
+    this.#world.exposure.sample();
     return { from, until: loop.now, outcome, witness };
   }
 

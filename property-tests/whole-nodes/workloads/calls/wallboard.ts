@@ -51,7 +51,8 @@ export class Wallboard {
       db.on('error', (error) => {
         // A full node suspends totals, and must resume them.
         const world = this.#world;
-        if (error.code !== 'OUT_OF_MEMORY' || !excuse(world, 'full', world.mayHaveBeenFull(0))) world.failure ??= error;
+        if (error.code !== 'OUT_OF_MEMORY' || !excuse(world, 'full', error.message, world.mayHaveBeenFull(0)))
+          world.failure ??= error;
       });
       db.totals(PREFIX, { top: this.#top }).subscribe((total) => (this.#total = withoutZeros(total)));
       const calls = db.collection(COLLECTION);
@@ -108,7 +109,8 @@ export class Wallboard {
         if (missing !== undefined) return `call ${missing} of ${account.name} has not arrived`;
         const twice = view.followed.find(
           (id, i, all) =>
-            all.indexOf(id) < i && !excuse(world, 'used duplicate', mayArriveTwice(account.calls.get(id)!)),
+            all.indexOf(id) < i &&
+            !excuse(world, 'used duplicate', `call ${id} of ${account.name}`, mayArriveTwice(account.calls.get(id)!)),
         );
         return twice === undefined ? undefined : `call ${twice} of ${account.name} has arrived twice`;
       });

@@ -3,10 +3,10 @@
  * moves between nodes, and a queue delivers some of them again, to any client. The model is those events, run once.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { DEFAULT_ID_RETENTION_MS } from '../../../../src/base/limits.js';
 import type { Database } from '../../../../src/client/index.js';
-import { excuse } from '../../excuses.js';
+import { type Excuse, excuse } from '../../excuses.js';
 import { Client, type Outcome, outcomeOf } from '../../clients.js';
+import type { Period } from '../../incidents.js';
 import type { World } from '../../world.js';
 import { RECORDS } from '../calls/account.js';
 import { Custody } from '../custody.js';
@@ -23,11 +23,12 @@ interface Event {
   readonly state: State;
   /** Of the transaction, or of the write to each place. */
   readonly outcomes: Record<string, Outcome>;
+  /** Until its own client has got all answers. */
+  readonly sent: Period;
 }
 
 interface Life {
   readonly id: string;
-  readonly began: number;
   /** Otherwise each place gets a write of its own. */
   readonly isAtomic: boolean;
   readonly hasIds: boolean;
@@ -37,6 +38,10 @@ interface Life {
   /** The number of events that the queue has delivered again, in their order. */
   replayed: number;
 }
+
+/** Undefined stands for no state. */
+type States = (State | undefined)[];
+type Excusable = readonly [Excuse, States];
 
 interface Consumer {
   readonly client: Client;
@@ -59,7 +64,7 @@ class Lives {
   }
 
   run(consumer: Consumer, all: readonly Consumer[]): void {
-    const { plan, random } = this.#world;
+    const { random } = this.#world;
     const own: Life[] = [];
     consumer.client.repeat(400, async () => {
       const up = own.filter(({ events }) => events.at(-1)?.state !== 'ended');
@@ -67,17 +72,17 @@ class Lives {
       // Some events follow each other without a wait, so that a move repeats both.
       await Promise.all([this.#advance(consumer.db, life), random.chance(25) && this.#advance(consumer.db, life)]);
       if (!life.hasIds || random.chance(50)) return;
-      if (excuse(this.#world, 'forgotten id', plan.idRetentionMs < DEFAULT_ID_RETENTION_MS)) return;
+      if (!this.#world.doIdsLast) return;
       const other = random.pick(all);
       await other.client.run(() => this.#replay(other.db, life));
     });
   }
 
   #begin(): Life {
-    const { loop, random } = this.#world;
+    const { random } = this.#world;
     const isAtomic = random.chance(65);
     const [id, hasIds] = [`call ${this.#lives.length}`, isAtomic && random.chance(65)];
-    const life: Life = { id, began: loop.now, isAtomic, hasIds, events: [], overtaking: new Set(), replayed: 0 };
+    const life: Life = { id, isAtomic, hasIds, events: [], overtaking: new Set(), replayed: 0 };
     this.#lives.push(life);
     return life;
   }
@@ -86,8 +91,16 @@ class Lives {
     const world = this.#world;
     if (life.events.at(-1)?.state === 'ended') return;
     const state = life.events.length > 0 && world.random.chance(25) ? 'ended' : STATES[life.events.length]!;
-    const event: Event = { id: this.#custody.writes.size, state, outcomes: {} };
+    const sent = { from: world.loop.now, until: Infinity };
+    const event: Event = { id: this.#custody.writes.size, state, outcomes: {}, sent };
     life.events.push(event);
+    await this.#send(db, life, event);
+    sent.until = world.loop.now;
+    world.exposure.sample();
+  }
+
+  async #send(db: Database, life: Life, event: Event): Promise<void> {
+    const [world, { state }] = [this.#world, event];
     if (life.isAtomic) {
       this.#custody.expect(event.id);
       event.outcomes.all = await this.#deliver(db, life, event);
@@ -149,12 +162,17 @@ class Lives {
     await world.eventually('lives', () => {
       for (const life of this.#lives)
         for (const [name, place] of Object.entries(PLACES)) {
-          const allowed = this.#statesOf(life, name, counted)?.map((state) => shownIn(name, state));
-          const copies =
-            allowed === undefined ? [] : readEverywhere(world, EVENTS, (store) => place.read(store, life.id));
-          const wrong = copies.find(({ value }) => !isMadeOf(value, allowed!));
+          const { right, excusable } = this.#statesOf(life, name, counted);
+          const allowed = right.map((state) => shownIn(name, state));
+          const copies = readEverywhere(world, EVENTS, (store) => place.read(store, life.id));
+          const wrong = copies.find(({ value }) => !isMadeOf(value, allowed));
           if (wrong === undefined) continue;
-          const expected = allowed!.map((one) => JSON.stringify(one) ?? 'nothing').join(' or ');
+          const isExcused = ([reason, states]: Excusable): boolean => {
+            const others = states.map((state) => shownIn(name, state));
+            return excuse(world, reason, `the ${name} of ${life.id}`, isMadeOf(wrong.value, [...allowed, ...others]));
+          };
+          if (excusable.some(isExcused)) continue;
+          const expected = allowed.map((one) => JSON.stringify(one) ?? 'nothing').join(' or ');
           return `at ${wrong.node}, the ${name} of ${life.id} is ${JSON.stringify(wrong.value)}, instead of ${expected}`;
         }
       return undefined;
@@ -164,20 +182,29 @@ class Lives {
     await world.eventually('tally', () => findOutside(world, TALLY, surplusAt, 0));
   }
 
-  /** The states that a place may show; undefined for any. */
-  #statesOf(life: Life, place: string, counted: ReadonlySet<number>): (State | undefined)[] | undefined {
+  /** The states that a place may show, and those that it may show only with an excuse. */
+  #statesOf(life: Life, place: string, counted: ReadonlySet<number>): { right: States; excusable: Excusable[] } {
     const { events, isAtomic, overtaking, replayed } = life;
-    // A crash can lose a single write, or the client's own execution of an event whose duplicate stays.
-    const mayBeLost = this.#world.incidents.hasCrashSince(life.began) && (!isAtomic || replayed > 0);
-    if (excuse(this.#world, 'unsaved write', mayBeLost)) return undefined;
+    const mayBeLost = ({ sent }: Event): boolean => this.#world.exposure.mayBeLost(EVENTS, sent);
     if (isAtomic) {
-      const last = events.findLast(({ id }) => counted.has(id))?.state;
-      if (!excuse(this.#world, 'overtaking duplicate', last !== 'ended' && overtaking.size > 0)) return [last];
-      return events.flatMap(({ id, state }) => (counted.has(id) ? state : []));
+      const present = events.filter(({ id }) => counted.has(id));
+      const last = present.at(-1)?.state;
+      const overtaken = last === 'ended' ? [] : present.filter((event) => overtaking.has(event));
+      // A crash can lose the client's own execution of an event. Its duplicate then has no place in the client's order.
+      const unordered = events.slice(0, replayed).findLastIndex(mayBeLost);
+      const rivals = present.filter((event) => events.indexOf(event) <= unordered);
+      const excusable: Excusable[] = [
+        ['overtaking duplicate', overtaken.map(({ state }) => state)],
+        ['unsaved write', [...overtaken, ...rivals].map(({ state }) => state)],
+      ];
+      return { right: [last], excusable };
     }
-    const last = events.findLastIndex(({ outcomes }) => outcomes[place] === 'done');
-    const unknown = events.slice(last + 1).filter(({ outcomes }) => outcomes[place] === 'unknown');
-    return [events[last]?.state, ...unknown.map(({ state }) => state)];
+    const statesFrom = (counts: (event: Event) => boolean): States => {
+      const last = events.findLastIndex((event) => event.outcomes[place] === 'done' && counts(event));
+      const later = events.slice(last + 1).filter(({ outcomes }) => outcomes[place] !== 'refused');
+      return [events[last]?.state, ...later.map(({ state }) => state)];
+    };
+    return { right: statesFrom(() => true), excusable: [['unsaved write', statesFrom((event) => !mayBeLost(event))]] };
   }
 }
 
@@ -198,8 +225,10 @@ async function addTrunk(world: World, { client, db }: Consumer): Promise<() => P
     tx.map(`trunks:${id}`).increment('lines', 1);
   };
   const outcome = await client.run(() => outcomeOf(world, 'trunk', db.transaction(write)));
+  const sent = { from: began, until: world.loop.now };
+  world.exposure.sample();
   const mayBeMissing = (): boolean =>
-    outcome !== 'done' || excuse(world, 'unsaved write', world.incidents.hasCrashSince(began));
+    outcome !== 'done' || excuse(world, 'unsaved write', id, world.exposure.mayBeLost(id, sent));
   const isRight = (doc): boolean => (doc === undefined ? mayBeMissing() : isDeepStrictEqual(doc, TRUNK));
   return () =>
     world.eventually('tally', () => {

@@ -2,20 +2,22 @@
  * A client retries its own writes with their ids, as the manual advises, and each attempt has other values. Some create
  * sessions with a short ttl, which the client then renews. Nobody removes anything, so no repair may.
  */
-import { DEFAULT_ID_RETENTION_MS } from '../../../../src/base/limits.js';
 import type { Database } from '../../../../src/client/index.js';
 import type { Store } from '../../../../src/store/api/store.js';
 import { type Client, outcomeOf } from '../../clients.js';
 import { excuse } from '../../excuses.js';
+import type { Period } from '../../incidents.js';
 import type { World } from '../../world.js';
 import { TWO_DAYS_MS } from '../calls/account.js';
 import { readEverywhere } from '../workload.js';
 import { TAG } from './places.js';
 
 const SHORT_MS = 4_000;
+/** A crash takes a whole write, and leaves no part of it. */
+const MISSING = 'is missing';
 
 interface Expected {
-  readonly began: number;
+  readonly writes: Period;
   readonly name: string;
   /** Describes what is wrong. */
   readonly check: (store: Store) => string | undefined;
@@ -28,14 +30,17 @@ export function retryWrites(world: World, client: Client, db: Database): () => P
   client.repeat(600, async () => {
     const [began, name] = [world.loop.now, `${TAG}agent ${count++}`];
     const check = await (world.random.chance(50) ? report : logIn)(world, db, name);
-    if (check !== undefined) expected.push({ began, name, check });
+    world.exposure.sample();
+    if (check !== undefined) expected.push({ writes: { from: began, until: world.loop.now }, name, check });
   });
   return () =>
     world.eventually('kept', () => {
-      for (const { began, name, check } of expected) {
+      for (const { writes, name, check } of expected) {
         const wrong = readEverywhere(world, name, check).find(({ value }) => value !== undefined);
-        if (wrong === undefined || excuse(world, 'unsaved write', world.incidents.hasCrashSince(began))) continue;
-        if (excuse(world, 'given up', world.evicted.size > 0 && world.mayHaveBeenFull(0))) continue;
+        if (wrong === undefined) continue;
+        const isMissing = wrong.value === MISSING;
+        if (excuse(world, 'unsaved write', name, isMissing && world.exposure.mayBeLost(name, writes))) continue;
+        if (excuse(world, 'given up', name, world.exposure.mayBeGivenUp(writes))) continue;
         return `at ${wrong.node}, ${name} ${wrong.value}`;
       }
       return undefined;
@@ -43,7 +48,7 @@ export function retryWrites(world: World, client: Client, db: Database): () => P
 }
 
 async function report(world: World, db: Database, name: string): Promise<Expected['check'] | undefined> {
-  const attempts = world.plan.idRetentionMs < DEFAULT_ID_RETENTION_MS ? 1 : world.random.between(1, 3);
+  const attempts = world.doIdsLast ? world.random.between(1, 3) : 1;
   let isDone = false;
   for (let attempt = 1; attempt <= attempts; attempt++) {
     const write = (tx): void => {
@@ -60,6 +65,7 @@ async function report(world: World, db: Database, name: string): Promise<Expecte
   return (store) => {
     const { team, attempt } = store.collection('agents').get(name) ?? {};
     const values = [store.register(name).get(), store.sorted(`${TAG}ranking`).score(name), attempt];
+    if (values.every((value) => value === undefined)) return MISSING;
     const isWritten = team === 'sales' && values.every((value) => Number(value) >= 1 && Number(value) <= attempts);
     if (!isWritten) return `has only ${JSON.stringify([team, ...values])}`;
     return store.ttl(`agents:${name}`) === Infinity ? 'has lost its expiry' : undefined;
@@ -75,6 +81,8 @@ async function logIn(world: World, db: Database, name: string): Promise<Expected
   if ((await outcomeOf(world, `${name} is renewed`, renewal)) !== 'done' || !(await renewal)) return;
   return (store) => {
     const session = store.collection('sessions').get(name);
-    return session?.user === name && session.isActive === true ? undefined : `is ${JSON.stringify(session)}`;
+    if (session === undefined) return MISSING;
+    if (store.ttl(`sessions:${name}`) === Infinity) return 'has lost its expiry';
+    return session.user === name && session.isActive === true ? undefined : `is ${JSON.stringify(session)}`;
   };
 }
