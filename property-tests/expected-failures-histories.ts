@@ -15,12 +15,47 @@ export const HISTORY_FAILURES: readonly HistoryFailure[] = [
     issue: 'BY',
     description: 'repairs judge each field alone, so a duplicate of a `set` can win without one of its fields',
     histories: {
+      calls: [
+        'ann sets ringing for an hour with an id. ann sets held for an hour with an id. ann fails over to eu. ann sets held for an hour with an id. ann sets ringing for an hour with an id: [sales held, an hour] instead of [on sales held, an hour]',
+      ],
+      'slow links': [
+        'ann sets ringing, resent to eu. ann sets held with an id. ann fails over to us. ann sets ringing. ann sets held with an id: [sales held, never] instead of [on sales held, never]',
+      ],
       redeliveries: [
         'ann sets ringing for an hour with an id. ann sets held with an id. bob sets held with an id. bob sets ringing for an hour with an id: [sales held, never] instead of [on sales held, never]',
         'ann sets held with an id. ann fails over to eu. ann sets ringing for an hour with an id. bob sets held with an id: [sales held, never] instead of [on sales held, never]',
+        'ann sets ringing for an hour with an id. ann sets held with an id. bob sets held with an id. ann fails over to eu. ann sets ringing for an hour with an id: [sales held, never] instead of [on sales held, never]',
+        'ann sets ringing for an hour with an id. ann sets held with an id. ann fails over to eu. ann sets held with an id. ann sets ringing for an hour with an id: [sales held, never] instead of [on sales held, never]',
+        'ann sets ringing for an hour with an id. ann sets held with an id. ann fails over to eu. ann sets held with an id. bob sets ringing for an hour with an id: [sales held, never] instead of [on sales held, never]',
+        'ann sets ringing for an hour with an id. bob sets held with an id. bob sets ringing for an hour with an id. ann deletes. ann sets held with an id: [sales held, never] instead of [on sales held, never]',
+        'bob sets held with an id. bob sets ringing for an hour with an id. ann deletes. ann sets ringing for an hour with an id. ann sets held with an id: [sales held, never] instead of [sales ringing, an hour]',
       ],
       'three nodes': [
         'ann sets held for seconds with an id. ann fails over to ap. ann sets ringing for an hour, resent to eu. ann fails over to ap. ann sets held for seconds with an id: [sales held, an hour] instead of [sales ringing, an hour]',
+      ],
+    },
+  },
+  {
+    issue: 'BY',
+    description: 'a retried update that had found no document is lost, and an overwritten `set` returns',
+    histories: {
+      calls: [
+        'ann updates to answered with an id. ann sets ringing for an hour with an id. ann fails over to eu. ann sets held for an hour with an id. ann updates to answered with an id: [on sales ringing, an hour] instead of [on sales answered, an hour]',
+        'ann updates to answered with an id. ann sets held for an hour with an id. ann fails over to eu. ann sets ringing for an hour with an id. ann updates to answered with an id: [sales held, an hour] instead of [sales answered, an hour]',
+      ],
+    },
+  },
+  {
+    issue: 'BY',
+    description: 'the duplicate of an earlier deletion removes both executions of a later `set`',
+    histories: {
+      retries: [
+        'ann deletes with an id. ann sets the time with an id. ann fails over to eu. ann sets the time with an id. ann deletes with an id: [nothing] instead of [time 1, never]',
+        'ann deletes with an id. ann sets free with an id. ann fails over to eu. ann sets free with an id. ann deletes with an id: [nothing] instead of [free, never]',
+      ],
+      calls: [
+        'ann deletes with an id. ann sets ringing for an hour with an id. ann fails over to eu. ann sets ringing for an hour with an id. ann deletes with an id: [nothing] instead of [sales ringing, an hour]',
+        'ann deletes with an id. ann sets held for an hour with an id. ann fails over to eu. ann sets held for an hour with an id. ann deletes with an id: [nothing] instead of [on sales held, an hour]',
       ],
     },
   },
@@ -52,6 +87,8 @@ export const HISTORY_FAILURES: readonly HistoryFailure[] = [
       redeliveries: [
         'bob increments. us meets eu. ann sets ringing for an hour with an id. bob sets held with an id: [on sales ringing, an hour] instead of [on sales ringing, never]',
         'bob increments. us meets eu. bob sets ringing for an hour with an id. ann sets held with an id: [on sales held, an hour] instead of [on sales held, never]',
+        'bob increments. us meets eu. ann sets held with an id. bob increments. bob sets ringing for an hour with an id: [on sales held, an hour] instead of [on sales held, never]',
+        'bob increments. us meets eu. bob sets held with an id. ann deletes. ann sets ringing for an hour with an id: [on sales ringing, an hour] instead of [on sales ringing, never]',
       ],
       'deletions and expiries': [
         'bob sets held. us meets eu. bob sets held. ann sets ringing for an hour: [on sales ringing, an hour] instead of [on sales ringing, never]',
@@ -66,8 +103,11 @@ export const HISTORY_FAILURES: readonly HistoryFailure[] = [
   },
   {
     issue: 'CD',
-    description: 'an update survives a concurrent deletion beside an increment',
+    description: 'an update survives a concurrent deletion, beside an increment or after a failover',
     histories: {
+      'updates beside deletions': [
+        'ann sets ringing. bob updates to answered. ann fails over to eu. ann deletes. ap hears us: [answered, never] instead of [nothing]',
+      ],
       deletions: [
         'ann deletes. ann increments. bob updates to answered: [1 answered, never] instead of [1, never]',
         'ann deletes. bob updates to answered. ann persists. ann increments: [1 answered, never] instead of [1, never]',
@@ -79,8 +119,19 @@ export const HISTORY_FAILURES: readonly HistoryFailure[] = [
   },
   {
     issue: 'CD',
-    description: 'a survivor loses its deadline, or gets that of another life, after a second deletion or `set`',
+    description: 'a survivor loses its deadline, or gets that of another life',
     histories: {
+      calls: [
+        'ann sets ringing for an hour with an id. ann increments. ann fails over to eu. ann increments. ann deletes with an id: [1, never] instead of [1, an hour]',
+        'ann sets held for an hour with an id. ann increments. ann fails over to eu. ann increments. ann deletes with an id: [1, never] instead of [1, an hour]',
+      ],
+      redeliveries: [
+        'ann sets ringing for an hour with an id. bob sets ringing for an hour with an id. ann sets held with an id. ann deletes. bob increments: [1, an hour] instead of [1, never]',
+        'ann sets ringing for an hour with an id. ann deletes. ann fails over to eu. ann sets ringing for an hour with an id. bob increments: [1, never] instead of [1, an hour]',
+        'ann sets held with an id. us meets eu. ann sets ringing for an hour with an id. ann deletes. bob increments: [1, never] instead of [1, an hour]',
+        'bob sets held with an id. us meets eu. ann sets ringing for an hour with an id. ann deletes. bob increments: [1, never] instead of [1, an hour]',
+        'bob increments. us meets eu. ann sets ringing for an hour with an id. ann deletes. bob increments: [1, never] instead of [1, an hour]',
+      ],
       deletions: [
         'bob deletes. ann increments. bob sets held. bob deletes: [1, never] instead of [1, an hour]',
         'ann increments. bob updates to answered. bob deletes. bob sets held. bob deletes: [1, never] instead of [1, an hour]',
@@ -122,9 +173,12 @@ export const HISTORY_FAILURES: readonly HistoryFailure[] = [
 
 /** By alphabet and greatest length: the number of all wrong histories, and a hash of their steps and results. */
 export const WRONG_HISTORIES: Readonly<Record<string, Readonly<Record<number, string>>>> = {
-  redeliveries: { '4': '4 02b5cc4f' },
+  retries: { '4': '0 e3b0c442', '5': '2 40e4889b' },
+  calls: { '4': '0 e3b0c442', '5': '7 12c3e8f0' },
+  'slow links': { '4': '0 e3b0c442', '5': '1 dba9919e' },
+  redeliveries: { '4': '4 02b5cc4f', '5': '50 2b5f3535' },
   deletions: { '4': '12 e649f294', '5': '93 60158f26' },
-  'updates beside deletions': { '4': '1 d4b3a63c' },
+  'updates beside deletions': { '4': '1 d4b3a63c', '5': '15 51f59512' },
   'deletions and expiries': { '4': '3 b3777f81', '5': '36 1f5b111d' },
   'new lives': { '4': '2 846c928e', '5': '25 6bc16585' },
   amounts: { '4': '17 f9000ca0', '5': '145 08b89836' },

@@ -28,16 +28,23 @@ export function effectsOf({ executions, setting }: History, outcome: Pick<Outcom
     const isCreation = found.ttl === undefined && (verb === 'sets' || verb === 'increments');
     if (found.ttl === undefined && !isCreation && verb !== 'deletes') continue;
     const seen = effects.filter((one) => past.has(one));
-    const creations = seen.filter((one) => one.isCreation);
-    const lives = isCreation
-      ? [execution as Effect]
-      : creations.filter((one) => !creations.some((later) => later.past.has(one)));
+    const lives = isCreation ? [execution as Effect] : livesAmong(seen);
     const earlier = seen.map((one) => one.timestamp + 0.001);
     const timestamp = Math.max(time + (node === setting.nodes[0] ? SKEW_MS : 0), ...earlier);
     const assigned = fieldsOf(write, setting, attempt);
     effects.push(Object.assign(execution, { verb, ttl, found, isCreation, lives, assigned, timestamp }));
   }
   return effects;
+}
+
+/** The creations that no later one has replaced. Beside one with content left, those that are wholly deleted do not count. */
+function livesAmong(seen: readonly Effect[]): Effect[] {
+  const creations = seen.filter((one) => one.isCreation);
+  const latest = creations.filter((one) => !creations.some(({ past }) => past.has(one)));
+  const isDeleted = (one: Effect): boolean => seen.some(({ verb, past }) => verb === 'deletes' && past.has(one));
+  const content = seen.filter((one) => ['sets', 'updates', 'increments'].includes(one.verb) && !isDeleted(one));
+  const left = latest.filter((life) => content.some(({ lives }) => lives.includes(life)));
+  return left.length > 0 ? left : latest;
 }
 
 /** The order of writes, in which all executions of a write count as one. It can have cycles. */

@@ -80,9 +80,9 @@ export class Model {
     return !this.#mayStay(version, change, isOwn);
   }
 
-  /** Whether an execution of the change is left that no duplicate of an earlier write has replaced. */
+  /** Whether an execution of the change is left that no duplicate of an earlier write has overwritten. */
   #isLeft(change: Effect): boolean {
-    const replacers = this.#effects.filter((one) => this.#order.precedes(one, change));
+    const replacers = this.#effects.filter((one) => one.verb !== 'deletes' && this.#order.precedes(one, change));
     return this.#order.executionsOf(change).some((one) => !replacers.some(({ past }) => past.has(one)));
   }
 
@@ -161,9 +161,9 @@ export class Model {
     const isLater = (one: Effect): boolean =>
       all.some((other) => endOf(one) > endOf(other) && (one.ttl !== other.ttl || hasPassed(other, this.#now)));
     const replaces = (other: Effect, one: Effect): boolean =>
-      other.past.has(one)
-        ? sharesLife(one, other) || !this.#isDeleted(other)
-        : this.#supersedes(other, one) && !(isLater(one) && this.#tolerates('later deadline', one));
+      (sharesLife(one, other) || !this.#isDeleted(other)) &&
+      (other.past.has(one) ||
+        (this.#supersedes(other, one) && !(isLater(one) && this.#tolerates('later deadline', one))));
     return all.filter((one) => !all.some((other) => replaces(other, one)));
   }
 
@@ -210,8 +210,9 @@ export class Model {
   #isOfEarlierLife(deadline: Effect, write: Effect): boolean {
     if (deadline === write) return false;
     // "An SDK client that deletes a key and writes it again gets a new key, also across a failover."
-    const isOwnUnseen = (one: Effect): boolean => this.#order.isOwnEarlier(one, write) && !write.past.has(one);
-    if (this.#deletions.some((one) => isOwnUnseen(one) && this.#ends(one, deadline))) return true;
+    const isOwnEarlier = (one: Effect): boolean =>
+      this.#order.isOwnEarlier(one, write) && (write.isCreation || !write.past.has(one));
+    if (this.#deletions.some((one) => isOwnEarlier(one) && this.#ends(one, deadline))) return true;
     if (sharesLife(deadline, write)) return false;
     if (write.lives.some(({ time }) => hasPassed(deadline, time))) return true;
     // A `set` that survives belongs to the key that it merges with.
