@@ -59,6 +59,8 @@ export class Exposure {
   readonly #world: World;
   readonly #ranges: Range[] = [];
   readonly #lost = new Set<Range>();
+  /** By node: the dots that only its unsynced files had when its process died. */
+  readonly #unsynced = new Map<string, Dots>();
   readonly #disturbances: Disturbance[] = [];
   readonly #written: Dots = new Map();
   readonly #saved: Dots = new Map();
@@ -161,7 +163,12 @@ export class Exposure {
       const { node, incarnation } = replica.actors.get(replica.self);
       return `${store}/${node}@${incarnation}`;
     });
-    const { held } = samples.at(-1)!;
+    const held = new Map(samples.at(-1)!.held);
+    const unsynced = this.#unsynced.getOrInsert(ended.name, new Map());
+    for (const actor of own) unsynced.set(actor, held.get(actor) ?? 0);
+    // The power can fail before the next process has read them.
+    if (losesPower) raise(held, unsynced);
+    if (losesPower) unsynced.clear();
     for (const range of this.#ranges) {
       const { actor, last } = range;
       if (Math.min(last, held.get(actor) ?? 0) > (kept.get(actor) ?? 0) && !own.includes(actor)) this.#lost.add(range);

@@ -41,6 +41,7 @@ function lastingReports(world: World): readonly (readonly [RegExp, Excuse, boole
       faults.some((kind) => /leave|ambush/.test(kind)),
     ],
     [/it needs 3 regions/, 'lost machine', hasLostRegion],
+    [/^seed .* PEER_LEFT/, 'lost machine', !plan.hasDisks && incidents.hasCrashSince(0)],
     [/^CLOCK_SKEW/, 'wrong clock', plan.skewMs > 0],
     [/frozen/, 'frozen rights', incidents.since(0, 'crash', 'disk').length > 0],
     [/frozen/, 'move in a split', excused.has('move in a split')],

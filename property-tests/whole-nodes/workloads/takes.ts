@@ -84,7 +84,8 @@ export class Takes {
   #match(): { answers: Map<Take, Execution>; others: Execution[] } {
     const others = this.#executions.filter(({ key, amount }) => key === this.#key && amount !== 0);
     const answers = new Map<Take, Execution>();
-    for (const take of this.#received) {
+    // Takes can have equal amounts, so the one that ends first chooses first.
+    for (const take of this.#received.sort((a, b) => a.until - b.until)) {
       const index = others.findIndex(({ amount, at }) => amount === take.amount && at >= take.from && at <= take.until);
       if (index >= 0) answers.set(take, others.splice(index, 1)[0]!);
     }
