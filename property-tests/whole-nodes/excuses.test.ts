@@ -18,6 +18,10 @@ const exceptions = [
   .replaceAll('`', '');
 /** These are true, but no world needs an excuse for them. */
 const UNNEEDED = [
+  'A key that only an isolated node renews can expire, if the only node that had reached it crashes.',
+  'A duplicate can replace a later value of its key, at a node that lacks the first execution.',
+  'After an eviction, a duplicate can briefly be undone twice.',
+  'So can a stop of all nodes, if the others serve again before the one that has stopped last.',
   // The simulator's operator never does that.
   'Nodes that evict each other stay apart.',
 ];

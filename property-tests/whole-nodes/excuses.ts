@@ -12,15 +12,12 @@ export const EXCUSES = {
   'given up': 'A node that runs short stops waiting for an evicted server, whose return can then lose or repeat data.',
   'unsaved write': 'A loss of power loses the writes that no other node has, and that are not on the disk yet',
   'failed disk': "While a disk hangs or has failed, its node answers from memory, and confirms no durable: 'disk'.",
-  'crashed relay': 'A key that only an isolated node renews can expire, if the only node that had reached it crashes.',
   'lost machine': 'A machine that is gone for good, or has lost its data, needs an operator.',
   'wrong clock': 'A clock that is wrong by seconds shows in status until you correct it.',
   'failed leave': 'A leave that has failed shows in status for ten minutes.',
   'partition without a copy': 'A key is unavailable while its region has no working copy of its partition.',
   'forgotten id': 'A duplicate counts again once its id is forgotten.',
   'used duplicate': 'Followers can get a duplicate, and a duplicate deposit can be spent, before it is undone.',
-  'overtaking duplicate': 'A duplicate can replace a later value of its key, at a node that lacks the first execution.',
-  'taken back twice': 'After an eviction, a duplicate can briefly be undone twice.',
   diverged: 'An evicted node that alone has the last writes of a crashed one may need a reset.',
   'evicted writes': 'A settled read does not wait for the writes of an evicted node.',
   'evicted voters': 'If you evict a majority of the voters while they run, a condition can have two winners.',
@@ -33,7 +30,6 @@ export const EXCUSES = {
   'erased use': 'Rights can be used twice if crashes erase every record of a use.',
   'second primary':
     'A crash of the primary, or a network partition within its region, can give out a job, lock or ID twice.',
-  'late primary': 'So can a stop of all nodes, if the others serve again before the one that has stopped last.',
 } as const;
 
 export type Excuse = keyof typeof EXCUSES;

@@ -9,14 +9,13 @@ export interface Period {
 /**
  *   crash      an end that may lose writes
  *   handover   an orderly start or end, or a failover by an operator
- *   early start  after a stop of all nodes, one is ready before the one that has stopped last
  *   cut        `nodes` do not reach `others`
  *   clients cut  `nodes` do not reach their clients
  *   pause      a process does not run
  *   disk       a disk is full, broken or hung
  *   memory     a ballast fills a node
  */
-type Kind = 'crash' | 'handover' | 'early start' | 'cut' | 'clients cut' | 'pause' | 'disk' | 'memory';
+type Kind = 'crash' | 'handover' | 'cut' | 'clients cut' | 'pause' | 'disk' | 'memory';
 
 export interface Incident extends Period {
   readonly kind: Kind;

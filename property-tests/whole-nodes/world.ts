@@ -123,8 +123,6 @@ export class World implements Environment {
   /** With `hasOneSeed`: the seeds of each node, and the nodes whose folders name the members. */
   readonly #invitations = new Map<string, string[]>();
   readonly #joined = new Set<string>();
-  /** The node that has stopped after all others, until a node is ready again. It may have writes that they lack. */
-  #lastToStop: string | undefined;
   #lastNode = 0;
 
   constructor(program: Program, seed: number, fixed: Partial<Plan> = {}) {
@@ -253,8 +251,6 @@ export class World implements Environment {
         () => (process.isReady = true),
         () => this.loop.pass(500),
       );
-    if ((this.#lastToStop ?? process.name) !== process.name) this.incidents.note('early start', [process.name], 0);
-    this.#lastToStop = undefined;
     if (this.plan.hasDisks && !node.parts.replicator.membership.members.isEmpty) this.#joined.add(process.name);
   }
 
@@ -323,7 +319,6 @@ export class World implements Environment {
       process.isAlive = false;
       handover.until = this.loop.now;
       const isLast = this.running.every(({ isEnding, isReady }) => isEnding === true || isReady !== true);
-      if (isLast && this.processes.has(name)) this.#lastToStop = name;
       const knowsNobody = node.parts.replicator.membership.members.isEmpty;
       const { closeFailure } = node.exit;
       if (!this.#mayFailToClose(name, handover.from, isLast)) {

@@ -57,11 +57,6 @@ export class Custody {
     });
   }
 
-  mayBeDuplicated(id: number): boolean {
-    const { repeated, outcome } = this.writes.get(id)!;
-    return repeated !== undefined || outcome === undefined;
-  }
-
   /** Call it before the write is sent. */
   expect(id: number): void {
     this.writes.set(id, { holders: new Set(), isOnDisk: false, mayBeLost: false });

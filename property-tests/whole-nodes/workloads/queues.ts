@@ -138,13 +138,7 @@ class Queue {
     const sentAt = Math.min(earlier.sentAt, later.sentAt);
     const period = { from: sentAt, until: earlier.answeredAt };
     if (!world.exposure.wasDisturbed(period) && !world.exposure.mayBeLost(JOBS, period)) return false;
-    const hasStartedEarly = world.incidents
-      .since(earlier.sentAt, 'early start')
-      .some(({ from }) => from >= earlier.sentAt);
-    return (
-      excuse(world, 'second primary', name, this.#mayRepeat({ ...earlier, sentAt })) ||
-      excuse(world, 'late primary', name, !this.#hasQuorum && !earlier.isEverywhere && hasStartedEarly)
-    );
+    return excuse(world, 'second primary', name, this.#mayRepeat({ ...earlier, sentAt }));
   }
 
   /** Only a crash loses writes: those of two primaries merge. In a handover, an unanswered command was not executed. */

@@ -18,9 +18,6 @@ class Holder {
   readonly #key: string;
   /** When each increment was made. */
   readonly #booked: number[] = [];
-  /** So many of them had reached other nodes, when one of those crashed while this one was cut off. */
-  #relayed = 0;
-  #mostElsewhere = 0;
   #expiresAt = Infinity;
   #hasLapsed = false;
   #wasCutOff = false;
@@ -36,7 +33,6 @@ class Holder {
     const [world, key, { name, node }] = [this.#world, this.#key, this.#process];
     const isCutOff = [...world.network.cuts].some((sides) => sides.some((side) => side.includes(name)));
     this.#wasCutOff ||= isCutOff && this.#booked.length > 0;
-    this.#noteRelay(isCutOff);
     const ttl = isCutOff || world.isHealed ? LONG_MS : SHORT_MS;
     const partition = partitionOfKey(key, this.#process.partitions?.count ?? 1);
     const store = holdingsOf(this.#process).find((one) => one.partition === partition)?.node.store;
@@ -54,29 +50,11 @@ class Holder {
     }
   }
 
-  /** Only the nodes that have an increment can remove it, and only a crash makes them forget who else has it. */
-  #noteRelay(isCutOff: boolean): void {
-    const [world, key] = [this.#world, this.#key];
-    for (const { node, value } of readEverywhere(world, key, (store) => store.counter(key).value()))
-      if (node !== this.#process.name) this.#mostElsewhere = Math.max(this.#mostElsewhere, value);
-    const crashes = world.incidents.since(world.loop.now, 'crash');
-    if (isCutOff && crashes.length > 0) this.#relayed = this.#mostElsewhere;
-  }
-
   /** An expiry removes the first increments, and the call with them. */
   #doubts(): (Doubt & { excuse: Excuse })[] {
-    const inEviction = this.#booked.findLastIndex((at) =>
-      this.#world.exposure.mayBeGivenUp({ from: at, until: at + 1 }),
-    );
-    const counts = [['crashed relay', this.#relayed] as const, ['given up', inEviction + 1] as const];
-    return counts
-      .filter(([, count]) => count > 0)
-      .map(([name, n]) => ({
-        what: `the first ${n} renewals of ${this.#key}`,
-        amount: -n,
-        excuse: name,
-        isPartial: true,
-      }));
+    const n = 1 + this.#booked.findLastIndex((at) => this.#world.exposure.mayBeGivenUp({ from: at, until: at + 1 }));
+    const what = `the first ${n} renewals of ${this.#key}`;
+    return n === 0 ? [] : [{ what, amount: -n, excuse: 'given up', isPartial: true }];
   }
 
   #findWrong(): string | undefined {

@@ -14,7 +14,6 @@ import type { Store } from '../../../../src/store/api/store.js';
 import { CheckFailed } from '../../../../src/testing/simulator/check-failed.js';
 import { holdingsOf, type Process, type World } from '../../world.js';
 import { Custody } from '../custody.js';
-import { type Doubt, explain } from '../doubts.js';
 import { describeDifference, readEverywhere } from '../workload.js';
 import { type CallDocument, COLLECTION, ESCALATION, sumOf } from './documents.js';
 
@@ -219,27 +218,12 @@ export class Account {
     const wrong = records.find((call) => !known.has(call.id) && !isDeepStrictEqual(call, this.calls.get(call.id)));
     if (wrong !== undefined) throw new CheckFailed(`calls: ${process.name} has the record ${JSON.stringify(wrong)}`);
     this.#lastRead.set(store, { sign, ids });
-    if (!isReady || this.#isOvercorrected(ids, shown as Figures)) return ids;
+    if (!isReady) return ids;
     this.#world.noteTrial('whole transaction');
     const difference = describeDifference(shown, this.figuresOf(ids));
     if (difference !== undefined) throw new CheckFailed(`torn: for ${this.name}, ${process.name} ${difference}`);
     this.#checkExpiry(process, store, ids, known);
     return ids;
-  }
-
-  /** An evicted node and its heir can both take a duplicate back, until one of them undoes that. */
-  #isOvercorrected(ids: readonly number[], shown: Figures): boolean {
-    if (this.#world.evicted.size === 0 || shown.count >= ids.length) return false;
-    // One number holds the count and the revenue.
-    const amountOf = ({ count, revenue }: Figures): number => count * 1e9 + revenue;
-    const doubts = ids
-      .filter((id) => this.custody.mayBeDuplicated(id))
-      .map((id): Doubt => ({
-        what: `call ${id} of ${this.name}`,
-        amount: -amountOf(this.figuresOf([id])),
-        excuse: 'taken back twice',
-      }));
-    return explain(this.#world, amountOf(shown) - amountOf(this.figuresOf(ids)), doubts);
   }
 }
 

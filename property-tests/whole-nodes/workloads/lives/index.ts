@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Database } from '../../../../src/client/index.js';
-import { type Excuse, excuse } from '../../excuses.js';
+import { excuse } from '../../excuses.js';
 import { Client, type Outcome, outcomeOf } from '../../clients.js';
 import type { Period } from '../../incidents.js';
 import type { World } from '../../world.js';
@@ -33,15 +33,12 @@ interface Life {
   readonly isAtomic: boolean;
   readonly hasIds: boolean;
   readonly events: Event[];
-  /** The events that a duplicate may have put in place of a later one. */
-  readonly overtaking: Set<Event>;
   /** The number of events that the queue has delivered again, in their order. */
   replayed: number;
 }
 
 /** Undefined stands for no state. */
 type States = (State | undefined)[];
-type Excusable = readonly [Excuse, States];
 
 interface Consumer {
   readonly client: Client;
@@ -82,7 +79,7 @@ class Lives {
     const { random } = this.#world;
     const isAtomic = random.chance(65);
     const [id, hasIds] = [`call ${this.#lives.length}`, isAtomic && random.chance(65)];
-    const life: Life = { id, isAtomic, hasIds, events: [], overtaking: new Set(), replayed: 0 };
+    const life: Life = { id, isAtomic, hasIds, events: [], replayed: 0 };
     this.#lives.push(life);
     return life;
   }
@@ -138,22 +135,8 @@ class Lives {
     for (const event of life.events.slice(life.replayed, end)) {
       life.replayed++;
       if (event.outcomes.all !== 'done' || random.chance(25)) continue;
-      const mayOvertake = (): boolean => this.#mayOvertake(life, event);
-      const wasBehind = mayOvertake();
-      const outcome = await this.#deliver(db, life, event);
-      if (wasBehind || mayOvertake() || outcome === 'unknown') life.overtaking.add(event);
+      await this.#deliver(db, life, event);
     }
-  }
-
-  /** Whether a node has a later event of the call, but not this one. A duplicate there replaces it for good. */
-  #mayOvertake({ events }: Life, { id }: Event): boolean {
-    const later = events.filter((event) => event.id > id).map((event) => event.id);
-    const read = readEverywhere(this.#world, EVENTS, (store) => store.log<number>(EVENTS, RECORDS).last(RECORDS.cap));
-    return read.some(({ value }) => {
-      const ids = value.map((entry) => entry.value);
-      const first = ids.findIndex((other) => later.includes(other));
-      return first >= 0 && !ids.slice(0, first).includes(id);
-    });
   }
 
   async check(): Promise<void> {
@@ -162,16 +145,13 @@ class Lives {
     await world.eventually('lives', () => {
       for (const life of this.#lives)
         for (const [name, place] of Object.entries(PLACES)) {
-          const { right, excusable } = this.#statesOf(life, name, counted);
+          const { right, lost } = this.#statesOf(life, name, counted);
           const allowed = right.map((state) => shownIn(name, state));
           const copies = readEverywhere(world, EVENTS, (store) => place.read(store, life.id));
           const wrong = copies.find(({ value }) => !isMadeOf(value, allowed));
           if (wrong === undefined) continue;
-          const isExcused = ([reason, states]: Excusable): boolean => {
-            const others = states.map((state) => shownIn(name, state));
-            return excuse(world, reason, `the ${name} of ${life.id}`, isMadeOf(wrong.value, [...allowed, ...others]));
-          };
-          if (excusable.some(isExcused)) continue;
+          const isLoss = isMadeOf(wrong.value, [...allowed, ...lost.map((state) => shownIn(name, state))]);
+          if (excuse(world, 'unsaved write', `the ${name} of ${life.id}`, isLoss)) continue;
           const expected = allowed.map((one) => JSON.stringify(one) ?? 'nothing').join(' or ');
           return `at ${wrong.node}, the ${name} of ${life.id} is ${JSON.stringify(wrong.value)}, instead of ${expected}`;
         }
@@ -182,29 +162,24 @@ class Lives {
     await world.eventually('tally', () => findOutside(world, TALLY, surplusAt, 0));
   }
 
-  /** The states that a place may show, and those that it may show only with an excuse. */
-  #statesOf(life: Life, place: string, counted: ReadonlySet<number>): { right: States; excusable: Excusable[] } {
-    const { events, isAtomic, overtaking, replayed } = life;
+  /** The states that a place may show, and those that it may show only after a crash has lost a write. */
+  #statesOf(life: Life, place: string, counted: ReadonlySet<number>): { right: States; lost: States } {
+    const { events, isAtomic, replayed } = life;
     const mayBeLost = ({ sent }: Event): boolean => this.#world.exposure.mayBeLost(EVENTS, sent);
     if (isAtomic) {
       const present = events.filter(({ id }) => counted.has(id));
       const last = present.at(-1)?.state;
-      const overtaken = last === 'ended' ? [] : present.filter((event) => overtaking.has(event));
       // A crash can lose the client's own execution of an event. Its duplicate then has no place in the client's order.
       const unordered = events.slice(0, replayed).findLastIndex(mayBeLost);
       const rivals = present.filter((event) => events.indexOf(event) <= unordered);
-      const excusable: Excusable[] = [
-        ['overtaking duplicate', overtaken.map(({ state }) => state)],
-        ['unsaved write', [...overtaken, ...rivals].map(({ state }) => state)],
-      ];
-      return { right: [last], excusable };
+      return { right: [last], lost: rivals.map(({ state }) => state) };
     }
     const statesFrom = (counts: (event: Event) => boolean): States => {
       const last = events.findLastIndex((event) => event.outcomes[place] === 'done' && counts(event));
       const later = events.slice(last + 1).filter(({ outcomes }) => outcomes[place] !== 'refused');
       return [events[last]?.state, ...later.map(({ state }) => state)];
     };
-    return { right: statesFrom(() => true), excusable: [['unsaved write', statesFrom((event) => !mayBeLost(event))]] };
+    return { right: statesFrom(() => true), lost: statesFrom((event) => !mayBeLost(event)) };
   }
 }
 
