@@ -291,6 +291,24 @@ const STORIES: readonly (readonly [string, Setting, string, string])[] = [
     'ann sets held for an hour, resent to eu. bob fails over to us. bob mutes',
     'sales held, an hour',
   ],
+  [
+    'retried deletion after a twin',
+    REGISTER,
+    'ann deletes with an id. ann sets free with an id. ann fails over to eu. ann sets free with an id. ann deletes with an id',
+    'free, never',
+  ],
+  [
+    'displaced with a field',
+    DOCUMENT,
+    'ann sets held with an id. ann fails over to eu. ann sets ringing for an hour with an id. bob sets held with an id',
+    'on sales held, never',
+  ],
+  [
+    'retry of a missed update',
+    DOCUMENT,
+    'ann updates to answered with an id. ann sets ringing for an hour with an id. ann fails over to eu. ann sets held for an hour with an id. ann updates to answered with an id',
+    'on sales answered, an hour',
+  ],
 ];
 
 it.each(STORIES)('%s', (_, setting, story, expected) => {

@@ -122,12 +122,15 @@ export class Judgement {
 
   /** "late duplicate": the duplicate of an older write has replaced the overwrite, and goes once its own twin is gone. */
   #isDisplaced({ execution, trails, write, isRepetition }: Overwrite): boolean {
-    if (!execution.mayHaveWritten(this.#cell.place)) return false;
+    // "displaced with a field": a `set` also removes fields, which the duplicate then writes again.
+    if (!execution.mayHaveWrittenWithin(this.#cell.place.slice(0, 1))) return false;
     // "duplicate after an original"
     const originals = isRepetition ? trails.spansOfWrite(write) : [];
     const executions = [execution, ...(this.#evidence.twinsOf(execution) ?? originals)];
     const follows = (twin: Execution): boolean => executions.some(({ actor, to }) => twin.hasSeen(actor, to));
-    return this.#evidence.twins.some((twins) => twins.some(follows) && !twins.every(follows));
+    // "retry of a missed update": a twin that has written nothing here will not be gone.
+    const isEarlierVersion = (twin: Execution): boolean => !follows(twin) && twin.hasWritten(this.#cell.place);
+    return this.#evidence.twins.some((twins) => twins.some(follows) && twins.some(isEarlierVersion));
   }
 
   /** "equal original": an original skips fields that have its values, so an equal version may be all that it has left. */
@@ -141,7 +144,7 @@ export class Judgement {
   #removedTwinsOf(version: Change): Twin[] {
     const twins = this.#evidence.twins.flatMap((all) => (all.some((one) => includes(one, version)) ? all : []));
     const removed: Twin[] = [
-      ...twins.filter((twin) => this.#isRemoved(twin)),
+      ...twins.filter((twin) => this.#isRemoved(twin) && !this.#isRemovedByRetry(twin, version)),
       ...this.#repetitions.flatMap((one) => this.#removedOriginalsOf(version, one)),
       ...this.#repetitions.flatMap((one) => (this.#hasLostRepetition(version, one) ? one.execution : [])),
     ];
@@ -154,6 +157,19 @@ export class Judgement {
 
   #isRemoved(twin: Execution): boolean {
     return twin.hasWritten(this.#cell.place) && !this.#isLive(twin);
+  }
+
+  /** "retried deletion after a twin": the first attempt of the removal has preceded the version. */
+  #isRemovedByRetry(twin: Execution, version: Change): boolean {
+    const last = this.#cell.changes.find(({ actor }) => actor === twin.actor);
+    const isBefore = ({ actor, to }: Execution): boolean => actor === version.actor && to < version.dot;
+    return this.#overwrites.some(
+      ({ execution }) =>
+        execution.actor === twin.actor &&
+        execution.from >= twin.to &&
+        (last === undefined || (!last.isLive && includes(execution, last))) &&
+        this.#evidence.twinsOf(execution)?.some(isBefore) === true,
+    );
   }
 
   #isLive(execution: Execution): boolean {
