@@ -95,6 +95,8 @@ export class Homes {
   #hasUnsentRequest = false;
   /** Whether this incarnation has ever sent a request. If not, it need not resign. */
   #hasEverRequested = false;
+  /** Whether this node's request register may have keys, perhaps from an earlier incarnation. */
+  #namesKeys = false;
   /** The nodes that have changed their request register. The next `run` answers them. */
   readonly #requesters = new Set<string>();
   /** By node: the incarnation that has resigned. */
@@ -180,7 +182,8 @@ export class Homes {
     if (name.startsWith(HOME_PREFIX)) {
       if (!isLive) this.#homeRegisters.delete(name);
       else if (!this.#homeRegisters.has(name)) this.#homeRegisters.set(name, this.#now);
-    } else if (isLive && name.startsWith(REQUEST_PREFIX) && name !== REQUEST_PREFIX + node) {
+    } else if (name === REQUEST_PREFIX + node) this.#namesKeys = isLive;
+    else if (isLive && name.startsWith(REQUEST_PREFIX)) {
       this.#requesters.add(name.slice(REQUEST_PREFIX.length));
       changes.requestStep();
     }
@@ -225,9 +228,16 @@ export class Homes {
       this.#requestedAt = this.#now;
       this.#hasEverRequested = true;
       this.#openRegister<string[]>(REQUEST_PREFIX + this.#access.replica.node).set([...this.#wantedSince.keys()]);
-    }
+    } else if (this.#namesKeys && this.#wantedSince.size === 0) this.#withdrawRequest();
     this.#hasUnsentRequest = false;
     for (const [key, since] of this.#wantedSince) if (this.#now - since >= WANTED_MS) this.#wantedSince.delete(key);
+  }
+
+  /** The keys of deleted documents must not stay in backups. A resignation has none, and must stay. */
+  #withdrawRequest(): void {
+    const request = this.#openRegister(REQUEST_PREFIX + this.#access.replica.node);
+    if (Array.isArray(request.get())) this.#access.guard.withoutMemoryCheck(() => request.delete());
+    this.#namesKeys = false;
   }
 
   #returnUnusedDocuments(): void {

@@ -231,3 +231,18 @@ it('a document that reaches a node after its last write can be taken elsewhere, 
   lab.run(100);
   expect(attempt(us, aWaiter())).toBe(0);
 });
+
+it.each([
+  ['has got it', true],
+  ['has given up', false],
+])('no record names a requested document after its deletion, if the caller %s', (_, isPatient) => {
+  const { lab, us, eu } = queue(1, 'add');
+  expect(isPatient ? takeWaiting(lab, eu) : attempt(eu, aWaiter())).toBe(isPatient ? 0 : undefined);
+  lab.run(100);
+  for (const key of us.store.keys()) us.store.delete(key);
+  lab.run(3000);
+  for (const { store } of [us, eu]) {
+    const records = store.reservedNames('collection ').map((name) => store.reservedRegister(name).values());
+    expect(JSON.stringify(records)).not.toContain('jobs:');
+  }
+});
