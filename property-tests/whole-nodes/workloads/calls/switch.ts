@@ -153,8 +153,10 @@ export class Switch {
     const { loop } = this.#world;
     const sentAt = loop.now;
     const outcome = await outcomeOf(this.#world, `lease for ${ms} ms`, this.db.lease(this.name, ms));
+    // After a move, the node may judge the last renewal by a clock that is ahead.
+    const skewMs = this.#mayHaveMoved({ from: this.#renewedAt, until: loop.now }) ? this.#world.plan.skewMs : 0;
     if (outcome !== 'done') this.#mayHaveLapsedAt = Infinity;
-    else if (loop.now - this.#renewedAt >= this.#leaseMs - 1 || this.#mayHaveLapsedAt === Infinity)
+    else if (loop.now + skewMs - this.#renewedAt >= this.#leaseMs - 1 || this.#mayHaveLapsedAt === Infinity)
       this.#mayHaveLapsedAt = loop.now;
     this.#renewedAt = sentAt;
   }
