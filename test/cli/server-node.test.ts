@@ -41,6 +41,7 @@ describe('a server without a disk', () => {
     await a.acquire((store) => store.bounded('stock', { min: 0 }).decrement(1));
     await a.durable(1);
     await b.close();
+    await vi.waitUntil(() => a.parts.replicator.membership.members.get('b').stoppedAt !== undefined);
     return [server, a];
   }
 

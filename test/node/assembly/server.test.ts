@@ -296,7 +296,7 @@ describe('nodes', () => {
     us!.store.counter('c').increment(7);
     await us!.close();
     expect(eu!.store.counter('c').value()).toBe(7);
-    expect(eu!.status().healthy).toBe(false);
+    await expect.poll(() => eu!.status().healthy).toBe(false);
   });
 
   it('that restart under their name are new incarnations with all data', async () => {

@@ -37,6 +37,7 @@ describe('verify', () => {
   it('names the reason if it cannot compare', async () => {
     const [us, eu] = await aCluster('us', 'eu');
     await us?.close();
+    await expect.poll(() => eu?.members()).toContainEqual(expect.objectContaining({ region: 'us', linked: false }));
     expect(await eu?.verify()).toMatchObject([
       { region: 'us', state: 'not comparable yet', reason: 'there is no connection' },
     ]);

@@ -74,7 +74,7 @@ it('the majority goes on without its decider, which then votes again', async () 
   await claim(cluster.client('ap'), 'd');
 });
 
-/** Runs `cut` when the origin has learnt of its grant, so that no other node gets its write. */
+/** Runs `cut` when the origin `ap` has learnt of its grant, so that no other node gets its write. */
 function cutAtGrant(cut: () => void) {
   const step = Object.getOwnPropertyDescriptor(Requester.prototype, 'step')?.value;
   const spy = vi.spyOn(Requester.prototype, 'step').mockImplementation(function (
@@ -82,7 +82,8 @@ function cutAtGrant(cut: () => void) {
     chosen,
     ...rest
   ) {
-    if (this.isBusy && chosen.some(({ state }) => state === 'granted')) {
+    // The origin may still see the grant of an earlier write of another node.
+    if (this.isBusy && chosen.some(({ id, state }) => id.startsWith('ap') && state === 'granted')) {
       spy.mockRestore();
       cut();
     }

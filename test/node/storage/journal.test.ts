@@ -543,13 +543,14 @@ describe('reading a data folder', () => {
     let now = 0;
     const machine = new Machine(disk, { now: () => (now += 10) });
     const seen: number[] = [];
+    let next;
     const look = (): void => {
       seen.push(machine.recovery.progress);
-      if (machine.recovery.progress < 1) setImmediate(look);
+      next = setImmediate(look);
     };
     const recovered = machine.recovery.run();
     look();
-    await recovered;
+    await recovered.finally(() => clearImmediate(next));
     expect(seen.some((share) => share > 0 && share < 1)).toBe(true);
     expect(seen).toEqual(seen.toSorted((a, b) => a - b));
   });
