@@ -71,7 +71,10 @@ it.each(seeds(extent(2, 20)))('totals, seed %i', (seed) => {
 });
 
 it('a table begins anew after it has had too many rows', () => {
-  const partOf = (from, to) => [[to - from, []], ...Array.from({ length: to - from }, (_, i) => [[from + i], 1, []])];
+  const partOf = (from, to) => [
+    [to - from, [], { notes: [] }],
+    ...Array.from({ length: to - from }, (_, i) => [[from + i], 1, []]),
+  ];
   const merge = totalsMerger(undefined, /* isLive */ true);
   const first = partOf(0, 19_999);
   expect(merge([first, partOf(-1, 0)]).rows.length).toBe(20_000);

@@ -86,7 +86,7 @@ function damage(random: Random, stream: Stream): void {
 
 function damaged(random: Random, message: Uint8Array): Uint8Array {
   const inner = random.chance(80) ? inflated(message) : undefined;
-  if (inner !== undefined) return deflated(random, damaged(random, inner));
+  if (inner !== undefined) return compressed(random, damaged(random, inner));
   const bytes = [...message];
   const at = random.below(Math.max(1, bytes.length));
   switch (random.below(9)) {
@@ -109,7 +109,7 @@ function damaged(random: Random, message: Uint8Array): Uint8Array {
       bytes.splice(at, bytes.length, ...random.pick(EVERYTHING).slice(at));
       break;
     case 5:
-      return deflated(random, message);
+      return compressed(random, message);
     default:
       return Uint8Array.from({ length: random.below(60) }, () => random.below(256));
   }
@@ -144,7 +144,7 @@ function inflated(message: Uint8Array): Uint8Array | undefined {
   }
 }
 
-function deflated(random: Random, message: Uint8Array): Uint8Array {
+function compressed(random: Random, message: Uint8Array): Uint8Array {
   const w = new Writer();
   w.byte(wire.ZSTD);
   w.uint(random.chance(90) ? message.length : random.below(2 * message.length + 1));

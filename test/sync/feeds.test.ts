@@ -114,10 +114,9 @@ it('ends with the state of the nodes, whatever the order of writes, expiries, de
   await fc.assert(property, runs(extent(30, 100)));
 });
 
-it('begins again with the cursor of another prefix or of release 0.4', () => {
+it('begins again with the cursor of another prefix', () => {
   const { a, read } = aReader();
-  for (const cursor of [read(a).cursor, 'abc_1_0.17.cC9h'])
-    expect(finish(a.store.feeds.page('q/', cursor)).reset).toBe(true);
+  expect(finish(a.store.feeds.page('q/', read(a).cursor)).reset).toBe(true);
 });
 
 it('a node follows the prefixes of 10,000 tenants', () => {

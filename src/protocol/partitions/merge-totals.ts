@@ -35,7 +35,7 @@ export function totalsMerger(top?: number, isLive = false): Merge<TotalsResult> 
     const result = typeof parts[0]?.[0][1] === 'string' ? mergeRankings(parts) : mergeTables(parts);
     const extras = parts.map(([head]) => head[2]);
     const notes = new Notes();
-    notes.findings = mergeFindings(parts.map(([head]) => head[2]?.findings));
+    notes.findings = mergeFindings(extras.map((one) => one.findings));
     for (const [text, terms] of extras.flatMap((one) => one.notes)) notes.add(text, terms);
     return { ...result, ...mergeSeries(extras), ...notes.summary(result.count) };
   };

@@ -1,4 +1,4 @@
-import { deflateRawSync } from 'node:zlib';
+import { zstdCompressSync } from 'node:zlib';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Driver } from '../../../src/node/cluster/driver.js';
 import { Urgency } from '../../../src/sync/replication/urgency.js';
@@ -30,7 +30,7 @@ it('a link is urgent until both ends say otherwise, and for a while after a wait
 it.each([
   ['plain', (frame: Uint8Array) => frame, false],
   ['watched', (frame: Uint8Array) => frame, true],
-  ['compressed', (frame: Uint8Array) => pack(frame, deflateRawSync, false), false],
+  ['compressed', (frame: Uint8Array) => pack(frame, zstdCompressSync), false],
 ])(
   'a %s frame that no peer awaits is acknowledged late, without delaying a local write after it',
   (_, encode, isWatched) => {
