@@ -1,5 +1,4 @@
 /** The command line of property-tests/histories; `--help` prints its options. */
-import { WRONG_HISTORIES } from '../property-tests/expected-failures-histories.js';
 import { ALPHABETS } from '../property-tests/histories/alphabets.js';
 import { play } from '../property-tests/histories/cluster.js';
 import { historiesOf } from '../property-tests/histories/enumeration.js';
@@ -13,7 +12,7 @@ import { optionsOf } from './options.js';
 const DEFAULT_LENGTH = 6;
 const USAGE = `usage: npm run --silent histories -- [--length N] [--alphabet NAME]… [--failures N]
 
-  --length N        check all histories of up to N steps (default ${DEFAULT_LENGTH}, or the longest whose expected failures are listed)
+  --length N        check all histories of up to N steps (default ${DEFAULT_LENGTH})
   --alphabet NAME   only these: ${Object.keys(ALPHABETS).join(', ')}
   --failures N      print at most N surprises of an alphabet (default 10)
 
@@ -33,7 +32,7 @@ if (!isValid || !values.alphabet.every((name) => Object.hasOwn(ALPHABETS, name))
 verifying.isOn = true;
 const reports: Report[] = [];
 for (const [name, alphabet] of Object.entries(ALPHABETS).filter(([one]) => values.alphabet.includes(one))) {
-  const length = Number(values.length ?? Object.keys(WRONG_HISTORIES[name] ?? {}).at(-1) ?? DEFAULT_LENGTH);
+  const length = Number(values.length ?? DEFAULT_LENGTH);
   const [began, report] = [performance.now(), new Report(name)];
   reports.push(report);
   for (const steps of historiesOf(alphabet, length))

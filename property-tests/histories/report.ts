@@ -1,6 +1,6 @@
 /** Collects the verdicts on the histories of one alphabet, and compares the wrong ones with the expected failures. */
 import { createHash } from 'node:crypto';
-import { HISTORY_FAILURES, WRONG_HISTORIES } from '../expected-failures-histories.js';
+import { HISTORY_FAILURES, WRONG_HISTORIES } from '../expected-failures.js';
 import { ALPHABETS } from './alphabets.js';
 import { storyOf } from './enumeration.js';
 import type { Tolerance } from './tolerances.js';

@@ -4,7 +4,7 @@ import { NEVER } from '../../src/base/expiry-time.js';
 import { allowedDeadlines, type Excuse } from '../../src/testing/models/register-expiry.js';
 import { REGISTER_FAULTS } from '../../src/testing/models/register-faults.js';
 import { registerModel } from '../../src/testing/models/register-value.js';
-import { REGISTER_FAILURES } from '../expected-failures-histories.js';
+import { REGISTER_FAILURES } from '../expected-failures.js';
 import { extent, seeds } from '../runs.js';
 import { type Observation, observationsOf } from './register-histories.js';
 

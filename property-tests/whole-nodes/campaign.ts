@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { afterAll } from 'vitest';
 import type { Failure } from '../../src/testing/simulator/run.js';
 import { newStatistics } from '../../src/testing/simulator/statistics.js';
-import { NODE_FAILURES } from '../expected-failures-nodes.js';
+import { NODE_FAILURES } from '../expected-failures.js';
 import type { Program } from './environment/program.js';
 import { describeExcuses, type ExcuseCounts } from './excuses.js';
 import { type NodeWorlds, runNodeSeed } from './simulation.js';

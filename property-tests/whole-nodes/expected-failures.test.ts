@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { NODE_FAILURES } from '../expected-failures-nodes.js';
+import { NODE_FAILURES } from '../expected-failures.js';
 import { campaign } from './campaign.js';
 import { Program } from './environment/program.js';
 

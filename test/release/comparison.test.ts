@@ -2,7 +2,7 @@
 import { mkdir, symlink, writeFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { expect, it } from 'vitest';
-import { COMPARISON_FAILURES } from '../../property-tests/expected-failures-compare.js';
+import { COMPARISON_FAILURES } from '../../property-tests/expected-failures.js';
 import { extent, seeds } from '../../property-tests/runs.js';
 import { reportOf } from '../../scripts/compare/campaign.js';
 import { ANY_KIND, CONDITIONS, KINDS, LOOK } from '../../scripts/compare/operations.js';
