@@ -10,8 +10,8 @@ const USAGE = `usage: npm run timing -- [--full] [--runs N] [--previous RELEASE]
 Needs Linux and a quiet machine. Takes about ten minutes, and with --full about thirty.
 A release is a revision, or the folder of a build. Give at least ${MIN_RUNS} runs.`;
 
-const SHORT: Size = { backlog: 30_000, scheduleMs: 8000, lone: 4000, batched: 80_000 };
-const FULL: Size = { backlog: 120_000, scheduleMs: 20_000, lone: 10_000, batched: 200_000 };
+const SHORT: Size = { backlog: 25_000, scheduleMs: 6000, lone: 3000, batched: 60_000 };
+const FULL: Size = { backlog: 100_000, scheduleMs: 15_000, lone: 6000, batched: 120_000 };
 
 const options = optionsOf(USAGE, {
   full: { type: 'boolean', default: false },

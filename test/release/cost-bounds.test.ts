@@ -13,7 +13,7 @@ function unpaidRises(versions, prices) {
   const allowed = new Map();
   let rises = [];
   for (const version of versions) {
-    const bounds = new Map(
+    const bounds = new Map<string, number>(
       Object.entries(version).flatMap(([node, counts]) => Object.entries(counts).map(([n, x]) => [`${node}.${n}`, x])),
     );
     rises = [];

@@ -7,7 +7,6 @@ import { Zstandard } from '../../../src/node/cluster/peers/zstandard.js';
 import { HEARTBEAT, ZSTD } from '../../../src/sync/wire/message.js';
 import { writeHeartbeat } from '../../../src/sync/wire/heartbeat-message.js';
 import type { ReplicatorOptions } from '../../../src/sync/options.js';
-import { CODEC } from '../../../src/testing/simulator/codec.js';
 import { EPOCH_MS, Lab, type LabNode } from '../lab.js';
 import { connect } from '../liar.js';
 

@@ -13,7 +13,7 @@ const PINGS = Buffer.concat(Array(100).fill(Uint8Array.of(0x89, 0x80, 0, 0, 0, 0
 /** Returns the client's socket, its TCP connection, and counts of the messages at the node. */
 async function aConnection(node, path, headers = {}) {
   const counts = { parsed: 0, emitted: 0, mostWaiting: 0 };
-  const { emit } = PacedSocket.prototype;
+  const emit = Reflect.get(PacedSocket.prototype, 'emit');
   const sockets = new Set();
   vi.spyOn(PacedSocket.prototype, 'emit').mockImplementation(function (name, ...values) {
     if (name === 'message' && sockets.size < sockets.add(this).size) this.on('message', () => counts.emitted++);

@@ -40,7 +40,7 @@ it.each([false, true])('the pace resumes a socket unless its owner has paused it
 /** Connects an editor. Returns its WebSocket and TCP connection, and those of the node. */
 async function bothEnds() {
   let ends;
-  const { countSocket } = ConnectionMemory.prototype;
+  const countSocket = Reflect.get(ConnectionMemory.prototype, 'countSocket');
   // A spy would keep the arguments alive.
   ConnectionMemory.prototype.countSocket = function (...args) {
     ends = { socket: args[2], tcp: args[3] };
@@ -109,7 +109,7 @@ it('a node survives if the end of a long message crosses its close', async () =>
 
 it.each(['/client', '/peer'])('nothing refers to a broken connection to %s', async (path) => {
   let socket;
-  const { handleUpgrade } = WebSocketServer.prototype;
+  const handleUpgrade = Reflect.get(WebSocketServer.prototype, 'handleUpgrade');
   onTestFinished(() => void (WebSocketServer.prototype.handleUpgrade = handleUpgrade));
   WebSocketServer.prototype.handleUpgrade = function (request, tcp, head, opened) {
     handleUpgrade.call(this, request, tcp, head, (one) => ((socket = new WeakRef(one)), opened(one)));

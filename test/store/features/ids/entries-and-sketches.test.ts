@@ -77,7 +77,7 @@ it('pays the debt that release 0.10 has stored for sketches during its upgrade',
   lab.link(a, b);
   const receipts = vi.spyOn(Records.prototype, 'writeReceipt');
   const waiting = [];
-  const { reverse } = TakeBack.prototype;
+  const reverse = Reflect.get(TakeBack.prototype, 'reverse');
   vi.spyOn(TakeBack.prototype, 'reverse').mockImplementation(function (effect, actor) {
     if ([EffectKind.quantiles, EffectKind.top].includes(effect[0])) waiting.push(effect);
     else reverse.call(this, effect, actor);
