@@ -7,7 +7,7 @@ import { MIN_RUNS, verdictOf } from './verdict.js';
 
 const USAGE = `usage: npm run timing -- [--full] [--runs N] [--previous RELEASE] [--present RELEASE]
 
-Needs Linux and a quiet machine. Takes about ten minutes, and with --full about thirty.
+Needs Linux and a quiet machine. Takes 10 to 15 minutes, and with --full about thirty.
 A release is a revision, or the folder of a build. Give at least ${MIN_RUNS} runs.`;
 
 const SHORT: Size = { backlog: 25_000, scheduleMs: 6000, lone: 3000, batched: 60_000 };
