@@ -34,7 +34,10 @@ const PAIR: Partial<Plan> = {
   hasLargePartition: false,
   faults: extent(['kill'], ALL_FAULTS),
 };
-const WORLDS = extent<Partial<Plan>[]>([{}], [{}, { faults: [] }]);
+/** Without a fault, the agents of `winners` do not begin, and `live` is too short for a deletion to last. */
+const NEED_A_FAULT = ['winners', 'live'];
+const worldsOf = (name: string): Partial<Plan>[] =>
+  extent([{}], [{}, { faults: NEED_A_FAULT.includes(name) ? ['isolation'] : [] }]);
 const program = await Program.load();
 const { connect } = Object.getOwnPropertyDescriptors(Client.prototype);
 const { send } = Object.getOwnPropertyDescriptors(RedisConnection.prototype);
@@ -86,7 +89,7 @@ describe.each(WORKLOAD_NAMES.filter((name) => name !== 'freshInvoices'))('the ch
 
   it('has falsifications', () => expect(falsifications).not.toEqual([]));
 
-  describe.each(WORLDS.flatMap((world) => seeds(1).map((seed) => ({ seed, ...world }))))('in %j', (world) => {
+  describe.each(worldsOf(name).flatMap((world) => seeds(1).map((seed) => ({ seed, ...world }))))('in %j', (world) => {
     const { seed, ...fixed } = world;
     const plan = { ...PAIR, ...PLANS[name], ...fixed, workloads: [name] };
 
