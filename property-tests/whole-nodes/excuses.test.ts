@@ -22,6 +22,7 @@ const UNNEEDED = [
   'A duplicate can replace a later value of its key, at a node that lacks the first execution.',
   'After an eviction, a duplicate can briefly be undone twice.',
   'So can a stop of all nodes, if the others serve again before the one that has stopped last.',
+  'Adding or removing a node before a split is complete can freeze rights.',
   // The simulator's operator never does that.
   'Nodes that evict each other stay apart.',
 ];

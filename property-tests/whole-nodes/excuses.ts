@@ -26,7 +26,6 @@ export const EXCUSES = {
   'short grace': 'A share ends if its client takes longer than the grace period to reach another node.',
   'lapsed lease': 'Members end if the node that gets a renewal has seen their lease lapse.',
   'frozen rights': 'After a crash or a failed disk, the rights that lost writes may have used stay frozen.',
-  'move in a split': 'Adding or removing a node before a split is complete can freeze rights.',
   'erased use': 'Rights can be used twice if crashes erase every record of a use.',
   'second primary':
     'A crash of the primary, or a network partition within its region, can give out a job, lock or ID twice.',

@@ -32,7 +32,7 @@ export async function checkRecovery(world: World): Promise<void> {
 
 /** The reports of `status` that may stay, each with the fault that explains it. */
 function lastingReports(world: World): readonly (readonly [RegExp, Excuse, boolean])[] {
-  const { excused, faults, incidents, plan, running } = world;
+  const { faults, incidents, plan, running } = world;
   const hasLostRegion = new Set(running.map(({ name }) => regionOf(name))).size < 3;
   return [
     [
@@ -44,7 +44,6 @@ function lastingReports(world: World): readonly (readonly [RegExp, Excuse, boole
     [/^seed .* PEER_LEFT/, 'lost machine', !plan.hasDisks && incidents.hasCrashSince(0)],
     [/^CLOCK_SKEW/, 'wrong clock', plan.skewMs > 0],
     [/frozen/, 'frozen rights', incidents.since(0, 'crash', 'disk').length > 0],
-    [/frozen/, 'move in a split', excused.has('move in a split')],
     [/for the evicted/, 'given up', world.evicted.size > 0 && world.mayHaveBeenFull(0)],
     [/memory/i, 'full', world.mayHaveBeenFull(world.loop.now)],
   ];

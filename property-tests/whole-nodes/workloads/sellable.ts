@@ -27,15 +27,10 @@ class FrozenRights {
   readonly #deposits: { readonly n: number; readonly at: number }[] = [];
   /** A node that is cut off reserves its deposits whole, and not half of them. */
   #depositsInCuts = 0;
-  #hasMovedInSplit = false;
 
   constructor(world: World) {
     const { incidents, plan } = world;
     this.#world = world;
-    world.onFault.add((kind) => {
-      const isSplitting = incidents.since(world.loop.now, 'cut').some(({ nodes, others }) => nodes === others);
-      this.#hasMovedInSplit ||= isSplitting && /join|leave/.test(kind);
-    });
     world.onCrash.add(({ name }, losesPower) => {
       const hasDiskFailed = incidents.since(0, 'disk').some(({ nodes }) => nodes.includes(name));
       if (!plan.hasDisks || losesPower || hasDiskFailed) {
@@ -62,10 +57,7 @@ class FrozenRights {
     const world = this.#world;
     const freeShare = Math.min(this.#freeShare, hasRevokedLog(world) ? 1 / 2 : 1);
     const most = Math.ceil((1 - freeShare) * allRights + freeShare * this.#depositsInCuts) + 2 * this.#lostUses;
-    if (
-      frozen > most &&
-      !excuse(world, 'move in a split', KEY, this.#hasMovedInSplit && frozen <= most + allRights / 2)
-    )
+    if (frozen > most)
       throw new CheckFailed(`frozen: ${frozen} of ${allRights} rights, but crashes explain only ${most}`);
     excuse(world, 'frozen rights', `${frozen} of ${KEY}`, frozen > 0);
     if (world.incidents.hasCrashSince(0) && most < allRights) world.noteTrial('frozen rights');
