@@ -16,8 +16,7 @@ export interface HistoryFailure {
 export const HISTORY_FAILURES: readonly HistoryFailure[] = [
   {
     issue: 'CG',
-    description:
-      'after duplicates of two writes in opposite orders, a document lacks a field or the deadline of the `set` that wins',
+    description: 'after duplicates of two writes in opposite orders, a document lacks a field or its deadline',
     histories: {
       calls: [
         'ann sets ringing for an hour with an id. ann sets held for an hour with an id. ann fails over to eu. ann sets held for an hour with an id. ann sets ringing for an hour with an id: [sales held, an hour] instead of [on sales held, an hour]',

@@ -298,6 +298,12 @@ const STORIES: readonly (readonly [string, Setting, string, string])[] = [
     'free, never',
   ],
   [
+    'retry of a missed removal',
+    DOCUMENT,
+    'ann mutes with an id. ann sets held with an id. ann fails over to eu. ann sets held with an id. ann mutes with an id',
+    'sales held, never',
+  ],
+  [
     'displaced with a field',
     DOCUMENT,
     'ann sets held with an id. ann fails over to eu. ann sets ringing for an hour with an id. bob sets held with an id',

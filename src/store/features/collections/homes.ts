@@ -236,7 +236,11 @@ export class Homes {
   /** The keys of deleted documents must not stay in backups. A resignation has none, and must stay. */
   #withdrawRequest(): void {
     const request = this.#openRegister(REQUEST_PREFIX + this.#access.replica.node);
-    if (Array.isArray(request.get())) this.#access.guard.withoutMemoryCheck(() => request.delete());
+    const keys: unknown = request.get();
+    // A slow link may still have to deliver it, for a later call.
+    const isRecent = this.#now - this.#requestedAt < UNUSED_MS;
+    if (Array.isArray(keys) && isRecent && keys.every((key) => isKey(key) && this.#documentExists(key))) return;
+    if (Array.isArray(keys)) this.#access.guard.withoutMemoryCheck(() => request.delete());
     this.#namesKeys = false;
   }
 

@@ -246,3 +246,13 @@ it.each([
     expect(JSON.stringify(records)).not.toContain('jobs:');
   }
 });
+
+it('a request reaches its home behind a stalled link, although its caller has not waited', () => {
+  const { lab, us, eu } = queue(1, 'add');
+  expect(attempt(eu, aWaiter())).toBeUndefined();
+  lab.cut(us, eu);
+  lab.run(1000);
+  lab.link(us, eu);
+  lab.run(500);
+  expect(attempt(eu, aWaiter())).toBe(0);
+});

@@ -164,11 +164,14 @@ export class Judgement {
     const last = this.#cell.changes.find(({ actor }) => actor === twin.actor);
     const isBefore = ({ actor, to }: Execution): boolean => actor === version.actor && to < version.dot;
     return this.#overwrites.some(
-      ({ execution }) =>
+      ({ execution, trails }) =>
         execution.actor === twin.actor &&
         execution.from >= twin.to &&
         (last === undefined || (!last.isLive && includes(execution, last))) &&
-        this.#evidence.twinsOf(execution)?.some(isBefore) === true,
+        // "retry of a missed removal": only the retry has taken effect.
+        (this.#evidence.twinsOf(execution) ?? []).some(
+          (one) => isBefore(one) && trails.spanOf(lastOf(one))?.hasMissed !== true,
+        ),
     );
   }
 
