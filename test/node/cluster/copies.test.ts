@@ -350,6 +350,7 @@ describe('objects in several nodes', () => {
     const putPart = (number: number, size: number) =>
       uploads.putPart('box', id, number, inChunks(bytesOf(size)), plain);
     await putPart(1, 1000);
+    await follow(second, first);
     const released = vi.spyOn(Slices.prototype, 'release');
     atTheEnd(() => released.mockRestore());
     const last = await putPart(end === 'replaced' ? 1 : 2, 400);

@@ -475,7 +475,7 @@ describe('a node that has been ready', () => {
     await vi.waitFor(() => expect(empty.status().peers[0]?.arriving).toBeDefined());
     const answer = await fetch(`${urlOf(empty)}/readyz`);
     expect(`${answer.status} ${await answer.text()}`).toMatch(age === 'older' ? /^503 joining: receiving/ : /^200/);
-    expect(sender.isReady).toBe(true);
+    await expect.poll(() => sender.isReady).toBe(true);
     // A stopping node lifts its limit of bandwidth.
     await sender.close();
     await vi.waitFor(() => expect(empty.isReady).toBe(true));
