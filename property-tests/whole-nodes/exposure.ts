@@ -6,8 +6,25 @@
  */
 import type { Engine } from '../../src/store/engine.js';
 import { partitionOfKey } from '../../src/base/hash-slot.js';
-import { type Period, SAVED_MS } from './incidents.js';
-import type { Process, World } from './world.js';
+import type { EventLoop, Owner } from './environment/event-loop.js';
+import { type Incidents, type Period, SAVED_MS } from './incidents.js';
+import type { Plan } from './plan.js';
+import type { Process } from './process.js';
+
+/** The part of world.ts that is watched. */
+interface World {
+  readonly loop: EventLoop;
+  readonly plan: Plan;
+  readonly incidents: Incidents;
+  readonly running: Process[];
+  readonly evicted: ReadonlySet<string>;
+  readonly unsettled: readonly Period[];
+  readonly onFault: Set<(kind: string) => void>;
+  readonly onCrash: Set<(process: Process, losesPower: boolean, losesFolder: boolean) => void>;
+  readonly onSaved: Set<(process: Process) => void>;
+  runIn(owner: Owner, work: () => Promise<void>): void;
+  mayHaveBeenFull(since: number): boolean;
+}
 
 const SAMPLE_MS = 100;
 

@@ -3,7 +3,6 @@ import type { MerganserError } from '../../src/base/error.js';
 import { DEFAULT_ID_RETENTION_MS } from '../../src/base/limits.js';
 import type { NodeLog } from '../../src/node/runtime/log.js';
 import type { MerganserNode } from '../../src/node/assembly/node.js';
-import type { NodeExit } from '../../src/node/assembly/node-exit.js';
 import type { NodeOptions } from '../../src/node/assembly/node-options.js';
 import type { NodeParts } from '../../src/node/assembly/node-parts.js';
 import type { TestTiming } from '../../src/node/runtime/wall-clock.js';
@@ -20,6 +19,7 @@ import { GLOBAL_PORT, Network, PORT } from './environment/network.js';
 import type { Program } from './environment/program.js';
 import { EMPTY_BYTES, type Environment } from './environment/substitutes.js';
 import type { Excused } from './excuses.js';
+import type { InternalNode, Process } from './process.js';
 import { Exposure } from './exposure.js';
 import { Incidents, type Period } from './incidents.js';
 import { noteWork, tuneSpools } from './long-work.js';
@@ -31,21 +31,7 @@ import { partitionOfKey } from '../../src/base/hash-slot.js';
 export const PATIENCE_MS = 150_000;
 const POLL_MS = 250;
 
-/** A node with the members that its published type omits. */
-type InternalNode = MerganserNode & { readonly parts: NodeParts; readonly exit: NodeExit };
-
-export interface Process extends Owner {
-  node?: InternalNode;
-  partitions?: Partitions;
-  /** The number of partitions with which it has started. */
-  layout?: number;
-  /** Whether `ready` has resolved. */
-  isReady?: boolean;
-  /** Whether a `close` or `leave` is running. */
-  isEnding?: boolean;
-  /** Until then, other memory of the process leaves its stores no room. */
-  fullUntil?: number;
-}
+export type { Process };
 
 /** The data of a node without partitions, or its copy of one. */
 export interface Holding {

@@ -2,22 +2,14 @@
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { buildOf } from '../previous.js';
-import { CLIENTS, linesOf, type Program } from './programs.js';
+import type { Order } from './order.js';
+import { CLIENTS, linesOf } from './programs.js';
 import type { Failure } from './verdict.js';
 import type { Jobs } from './worker.js';
 
 const WORKER = fileURLToPath(new URL('worker.ts', import.meta.url));
 const WORKER_FLAGS = ['--import=tsx', '--single-threaded-gc', '--min-semi-space-size=32', '--no-flush-bytecode'];
 const TABLE = fileURLToPath(new URL('../../test/release/intended-differences.ts', import.meta.url));
-
-export interface Order {
-  /** Each is a revision, or the folder of a build. */
-  readonly previous: string;
-  readonly present: string;
-  readonly programs: readonly Program[];
-  /** The file that exports INTENDED_DIFFERENCES, if it is not the real one. A message cannot carry their functions. */
-  readonly table?: string;
-}
 
 /** @param heard gets each result as it arrives, with the index of its program, and returns whether to go on */
 export async function inWorkers<Job extends keyof Jobs>(

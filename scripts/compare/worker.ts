@@ -1,8 +1,8 @@
 /** A worker process of campaign.ts: does the job of its one message, and answers for each program. */
 import { pathToFileURL } from 'node:url';
 import type * as intended from '../../test/release/intended-differences.js';
-import type { Order } from './campaign.js';
 import { falsify } from './falsify.js';
+import type { Order } from './order.js';
 import type { Program } from './programs.js';
 import { type Outcome, run } from './run.js';
 import { judge, type Runner, type Sides } from './verdict.js';

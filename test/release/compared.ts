@@ -1,6 +1,7 @@
 /** What the tests of the comparison share. */
 import { writeFile } from 'node:fs/promises';
-import { inWorkers, type Order } from '../../scripts/compare/campaign.js';
+import { inWorkers } from '../../scripts/compare/campaign.js';
+import type { Order } from '../../scripts/compare/order.js';
 import type { Jobs } from '../../scripts/compare/worker.js';
 import { aFolder } from '../node/nodes.js';
 
